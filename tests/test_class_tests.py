@@ -12,8 +12,10 @@ FEATURE_MODULES = {
     "runner/campaigns/explore/availability.py": {"Available", "Progress"},
     "runner/engine/planned_halts.py": {"Upgrade"},
     "runner/judge/blind_spots/periods.py": {"Progress"},
+    "runner/judge/derivation.py": {"IntervalPredicate"},
     "runner/judge/propagation.py": {"Propagates"},
     "runner/scenario/twin_steps.py": {"Twins"},
+    "runner/scenario/waivers.py": {"Twins"},
     "runner/scenario/versions.py": {"Upgrade"},
 }
 """Modules that implement a feature of one class, and select its instances."""

@@ -18,12 +18,12 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
     """Return the timeline time at which the run may end; None while a fault is unscheduled.
 
     A fault without an end (``for: rest``) lasts until all other windows close. An unfinished activity is
-    awaited until its timeout.
+    awaited until its timeout. The standard recovery may extend the run, but does not wait for its deadline.
     """
     if plan.open_steps or any(occurrence.pending for occurrence in plan.occurrences):
         return None
     latest_s = max(map(_occurrence_end, plan.occurrences), default=0.0)
-    for expectation in expectations:
+    for expectation in (one for one in expectations if not one.standard):
         for window in occurrence_windows(plan, expectation):
             latest_s = max(latest_s, window.opens_s, window.closes_s or 0.0)
     return latest_s + AFTER_LAST_S

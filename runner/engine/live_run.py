@@ -8,7 +8,7 @@ from __future__ import annotations
 import queue
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import asdict, replace
 from math import inf
 from pathlib import Path
 from types import TracebackType
@@ -24,6 +24,7 @@ from runner.engine.control.server import ControlServer
 from runner.engine.control.state import RunControl
 from runner.engine.early_end import EarlyEnd, EarlyEndMode
 from runner.engine.end_time import closes_at
+from runner.engine.final_recovery import FinalRecovery
 from runner.engine.genesis import Genesis
 from runner.engine.healing import heal
 from runner.engine.journal_recorder import JournalRecorder
@@ -48,7 +49,7 @@ from runner.judge.live import LiveJudge
 from runner.networks.agents.link import LinkError
 from runner.networks.deploy.driver import DeployedDriver
 from runner.networks.drivers import driver_of, lease_of
-from runner.plan import edits
+from runner.plan import edits, planner
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes, last_fault_end_s
 from runner.records.events.nodes import ProblemEvent
@@ -65,7 +66,9 @@ from runner.records.events.run import (
 from runner.records.events.writing import Write, emit
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
+from runner.records.standard_checks import Derived
 from runner.scenario.model import Expectation, Network
+from runner.scenario.standard_checks import bind, deadline_of
 
 TICK_S = 0.05
 MAX_START_WAIT_S = 60.0
@@ -137,7 +140,7 @@ class LiveRun:
         network = _network_for(plan, externally_controlled=led)
         self.driver = driver_of(network, folder=self._scenario.folder)
         self.deployment = self.driver if isinstance(self.driver, DeployedDriver) else None
-        self.watch = LiveJudge(self._scenario)
+        self.watch = LiveJudge(self._scenario, derives=True)
         self.observation = Observation(self._scenario, self._names)
         self.scheduler: Scheduler
         self.reachability: ReachabilityMonitor
@@ -168,6 +171,7 @@ class LiveRun:
             lambda seconds: self.driver.link.request("renew", lease=seconds),
         )
         self._early_end = EarlyEnd(early, self._scenario, self.watch)
+        self._final_recovery = FinalRecovery(self.watch, self.record)
         self._extension = StallExtension(self.watch)
         self._quiet_periods = QuietPeriods()
         self._is_quiet = False
@@ -365,14 +369,28 @@ class LiveRun:
 
     def _await_observations(self) -> None:
         """Keep observing until the safety claims have seen each node since the last fault, or given up."""
+        if self.run_control.is_externally_controlled and self.scenario_to_judge.standard:
+            self._await_recovery()
+        expectations = bind(self.scenario_to_judge, self.watch.scenario.derived).expect
         until, examined = self.clock.now() + self._start_wait_s, None
         while self.clock.now() < until and not (self.is_abandoned or self.agent_lost):
             if self.watch.history.snapshot is not examined:
                 examined = self.watch.history.snapshot
-                if not self.watch.awaits_observation(self.scenario_to_judge.expect):
+                if not self.watch.awaits_observation(expectations):
                     return
             self.process_events()
             self.activities.poll_probes()
+            self.if_reachable(self._keep_observing)
+
+    def _await_recovery(self) -> None:
+        """Keep observing until the faults that a client has healed have a standard recovery, or none."""
+        while not (self.is_abandoned or self.agent_lost):
+            now = self.clock.now()
+            faults = self.watch.history.occurrences.values()
+            is_active = any(one.start <= now < (inf if one.end is None else one.end) for one in faults)
+            if is_active or self._final_recovery.is_decided(now):
+                return
+            self.process_events()
             self.if_reachable(self._keep_observing)
 
     def _end_on_problem(self, time_limit_s: float, max_sample_gap_s: float) -> bool:
@@ -453,9 +471,21 @@ class LiveRun:
         event: SteadyEvent = {"t": now, "zero": now, "learnt": learnt}
         if self._phase:
             event["phase"] = self._phase
+        if self._scenario.standard:
+            derived = self.watch.scenario.derived
+            event["derived"] = asdict(derived)
+            self._adopt(derived)
         emit(self.write, SteadyEvent, **event)
         for occurrence in self._plan.occurrences:
             self._write_step(occurrence)
+
+    def _adopt(self, derived: Derived) -> None:
+        """Plan again with the adapted standard checks, on whose deadline the steps may depend."""
+        self._scenario = self.watch.scenario
+        self._plan = planner.again(replace(self._plan, scenario=self._scenario))
+        current = self.scheduler.plan
+        self.scheduler.set_plan(planner.again(replace(current, scenario=bind(current.scenario, derived))))
+        emit(self.write, ProgressEvent, text=f"the recovery deadline is {deadline_of(self._scenario)}")
 
     def _advance_timeline(self) -> None:
         """Send the upcoming changes to the agents, and end the run when it is due."""
@@ -474,13 +504,14 @@ class LiveRun:
         """End the run if it has reached its planned end, or if its verdict allows an early end.
 
         The planned end is ``closes_s``, the timeline time at which the last expectation window closes. It is
-        None while unknown. Five things can postpone that end:
+        None while unknown. Six things can postpone that end:
 
         - Nodes were slow to stop or were restarted late, by ``restart_delay_s``.
         - A host stalled, and an expectation is failing.
         - A restarted node is still starting. The run waits for at most ``_start_wait_s``.
         - A liveness probe may be restarting a node. This also postpones an early end.
         - The judge needs more time to see whether the chain keeps growing.
+        - The standard recovery has no result yet.
         """
         # The time since the run was due to end. It is negative before then, and while the end is unknown.
         overdue_s = -1.0 if closes_s is None else self.clock.timeline() - closes_s - restart_delay_s
@@ -491,9 +522,9 @@ class LiveRun:
             stall_extension_s = self._extension.seconds(self.clock.now())
             overdue_s -= stall_extension_s
         awaits_starting_nodes = 0 <= overdue_s < self._start_wait_s and self.watch.awaits_start
-        is_over = overdue_s >= 0 and not awaits_starting_nodes
         # An externally controlled run is ended by its client instead.
-        if is_over and not self.run_control.is_externally_controlled and not self.watch.awaits_progress:
+        is_over = overdue_s >= 0 and not (awaits_starting_nodes or self.run_control.is_externally_controlled)
+        if is_over and not self.watch.awaits_progress and self._final_recovery.is_decided(self.clock.now()):
             if overdue_s > MAX_START_WAIT_S or not self.driver.link.awaits_probe_kill():
                 self.process_events()
                 self.end("plan", "")

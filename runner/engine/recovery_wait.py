@@ -47,15 +47,23 @@ def _end_s(occurrence: PlannedOccurrence) -> float:
 
 
 class RecoveryWait:
-    """Follows the ``after: faults`` expectations, from the faults' last action and from their end."""
+    """Follows the standard recovery and the ``after: faults`` expectations, from the faults' last action."""
 
     def __init__(
-        self, plan: Plan, watch: LiveJudge, began_s: float, ended_s: float, acted_s: float = inf
+        self,
+        plan: Plan,
+        watch: LiveJudge,
+        began_s: float,
+        ended_s: float,
+        acted_s: float = inf,
+        *,
+        only_standard: bool = False,
     ) -> None:
         self._timeline_start = watch.history.zero or 0.0
         self.unmet = ""
         """Why a condition did not hold at the latest sample; empty if all did."""
-        self._watch, self._expectations, self._began_s = watch, plan.scenario.expect, began_s
+        self._watch, self._began_s = watch, began_s
+        self._expectations = () if only_standard else plan.scenario.explicit
         self._ended_s = ended_s
         self._recoveries = self._follow_from(ended_s)
         if acted_s < ended_s - LATER_S:
@@ -98,4 +106,10 @@ class RecoveryWait:
             # The expectation was met in time. It was failing when its window closed, but too briefly to undo
             # that, so stop waiting for it.
             self._recoveries.remove(recovery)
-        return not waiting, ""
+        if waiting or not self._watch.scenario.standard:
+            return not waiting, ""
+        standard = self._watch.standard_recovery(zero + now)
+        self.unmet = standard.unmet
+        if standard.is_missed:
+            return False, "the network did not recover in time"
+        return standard.has_recovered and not self._watch.awaits_own_recovery(zero + now), ""

@@ -11,6 +11,7 @@ import random
 import shutil
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal
@@ -18,6 +19,7 @@ from typing import Any, Literal
 from faults.fault import Chosen
 from runner.engine.early_end import EarlyEndMode
 from runner.engine.exec_policy import exec_problems
+from runner.engine.final_stop import stop_each_version
 from runner.engine.input_hashes import InputHashes
 from runner.engine.live_run import LiveRun
 from runner.engine.preflight import PreflightError
@@ -210,6 +212,9 @@ def _heal_and_judge(
         live.is_listening and not live.stop.is_requested and _is_kept(options.keep, scenario, live)
     )
     if not keeps_network:
+        if live.ended_by in ("plan", "decided") and not (live.is_abandoned or live.agent_lost or leftovers):
+            with suppress(LinkError):  # the verdict lists the version as never stopped
+                stop_each_version(live, live.scenario_to_judge)
         leftovers = live.tear_down()  # this list of leftovers is more reliable than the heal's
     inputs.record_end(directory)
     live.finish(leftovers + rollback_failures, kept=keeps_network)

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from faults.conditions.condition import link_condition_kinds
 from faults.conditions.versions import Version
-from faults.model import NetworkModel
+from faults.model import NetworkModel, NodeStatus, Status
 from runner.engine.clock import RunClock
 from runner.networks.agents.clock_offsets import moved_state
 from runner.networks.agents.fleet import Fleet
@@ -219,6 +219,11 @@ class Scheduler:
             healed = healed.with_version([node], version.name)
         self._send([PlannedChange(self._clock.timeline(), key, healed)])
         return key
+
+    def stop_for_good(self, nodes: Sequence[str]) -> None:
+        """Stop nodes gracefully after the final heal, without journaling it as a fault. Raises LinkError."""
+        model = self.model.with_status(nodes, NodeStatus(Status.DOWN, "term"))
+        self._send([], [PlannedChange(float("-inf"), f"stop-{self._generation + 1}", model)])
 
     def has_begun(self, key: str) -> bool:
         """Return whether the agents have reported the change as applied."""

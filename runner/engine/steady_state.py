@@ -102,7 +102,7 @@ class SteadyStateWait:
         """Report what the steady state is waiting for, and its requirements the first time."""
         if not self._notices.is_due("steady state", reason, now):
             return
-        if not self._has_announced and (requirements := _requirements(self._live.scheduler.plan.scenario)):
+        if not self._has_announced and (requirements := _requirements(self._live.watch.scenario)):
             emit(self._live.write, ProgressEvent, text=f"the steady state needs {requirements}")
         self._has_announced = True
         emit(self._live.write, ProgressEvent, text=f"waiting for the steady state: {reason}", awaited=reason)

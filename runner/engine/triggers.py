@@ -122,7 +122,7 @@ class Triggers:
                     return TriggerOutcome(unmet=unmet, step=step.name)
             if step.until is not None:
                 new_plan = self._end_if_condition_met(new_plan, step, now)
-            if step.roll is not None and step.roll.next is not None:
+            if step.roll is not None and step.roll.every is None:
                 new_plan, unmet = self._continue_rolling_fault(new_plan, step, step.roll.next, now)
                 if unmet:
                     return TriggerOutcome(unmet=unmet, step=step.name)
@@ -155,7 +155,7 @@ class Triggers:
             if opens_s is not None and step.at.anchor == "next":
                 opens_s = self._skip_missed_boundaries(plan, step.at.name, opens_s)
         if step.after_recovery:
-            self._follow_recovery(plan, step.name, now)
+            self._follow_recovery(plan, step, now)
         # Decide slightly before the step is due, so that the agents get it in time.
         advance_s = REDRAW_S if redraws_targets or _is_on_its_own(plan, step, opens_s) else LEAD_S
         if opens_s is None or now < opens_s - advance_s:
@@ -263,16 +263,18 @@ class Triggers:
         emit(self._write, TriggerEvent, step=step, when=reason, met=False)
         return f"'{step}' was never started: {reason}"
 
-    def _follow_recovery(self, plan: Plan, step: str, now: float) -> None:
+    def _follow_recovery(self, plan: Plan, step: Step, now: float) -> None:
         """Start watching the network's recovery once all steps listed before ``step`` have ended.
 
         Watching starts then even if ``step``, which waits for that recovery, is due much later.
         """
-        if step in self._recoveries:
+        if step.name in self._recoveries:
             return
-        fault_period = earlier_faults(plan, step)
-        if fault_period and now >= (acted_s := last_action_s(plan, step, self._watch)):
-            self._recoveries[step] = RecoveryWait(plan, self._watch, *fault_period, acted_s)
+        fault_period = earlier_faults(plan, step.name)
+        if fault_period and now >= (acted_s := last_action_s(plan, step.name, self._watch)):
+            only_standard = step.follows_recovery and bool(plan.scenario.standard)
+            wait = RecoveryWait(plan, self._watch, *fault_period, acted_s, only_standard=only_standard)
+            self._recoveries[step.name] = wait
 
     def _await_recovery(self, step: str, now: float) -> str:
         """Check whether the network has recovered from the steps listed before ``step``, and journal that.
@@ -365,9 +367,9 @@ class Triggers:
         return plan
 
     def _continue_rolling_fault(
-        self, plan: Plan, step: Step, condition: That, now: float
+        self, plan: Plan, step: Step, condition: That | None, now: float
     ) -> tuple[Plan, str]:
-        """Start the next batch of a rolling fault once its ``next`` condition holds.
+        """Start the next batch of a rolling fault once its ``next`` condition holds, or the standard checks.
 
         Return the resulting plan, and the reason if the wait timed out (otherwise an empty string).
         """
@@ -380,6 +382,8 @@ class Triggers:
             batch_done_s = max(batch_done_s, stopped - zero)
             if now < batch_done_s + SETTLE_S:
                 continue
+            if condition is None:
+                return self._continue_if_recovered(plan, occurrence, now)
             is_network = step.roll is not None and step.roll.scope == "network"
             scoped = condition if is_network else restrict_to(condition, batch_nodes)
             # A condition leaves out the nodes that are starting, and these are the ones to wait for.
@@ -400,6 +404,18 @@ class Triggers:
                     f"its 'next' condition was not met within {within} ({finding.reason})",
                 )
             self._announce(f"continue '{step.name}' after {batch_nodes[-1]}", finding.reason, now)
+        return plan, ""
+
+    def _continue_if_recovered(self, plan: Plan, roll: PlannedOccurrence, now: float) -> tuple[Plan, str]:
+        status = self._watch.standard_recovery((self._clock.zero or 0.0) + now)
+        _, batch_nodes = _last_batch(roll)
+        if status.has_recovered:
+            return planning.activate_batch(plan, roll.name, now + LEAD_S), ""
+        if status.is_missed:
+            emit(self._write, TriggerEvent, step=roll.step, when=status.unmet, met=False)
+            stopped = f"the rolling fault '{roll.step}' stopped at {', '.join(batch_nodes)}"
+            return plan, f"{stopped}: the network did not recover in time"
+        self._announce(f"continue '{roll.step}' after {batch_nodes[-1]}", status.unmet, now)
         return plan, ""
 
     def _abort_reason(self, plan: Plan, now: float) -> str:

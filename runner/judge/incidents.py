@@ -46,7 +46,7 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
     """Yield each node's first crash, then the nodes that only exited during their deployment."""
     by_node: dict[str, list[Crash]] = {}
     for crash in sorted(index.processes.crashes, key=lambda crash: crash.t):
-        if crash.t <= index.observed_until:
+        if crash.t <= index.judged_until:
             by_node.setdefault(crash.node, []).append(crash)
     for node, (first, *later) in by_node.items():
         at_s = first.t - index.start

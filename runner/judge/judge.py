@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice, takewhile
 from math import inf
 
-from runner.judge import doubts, recovery
+from runner.judge import doubts, recovery, standard_results
 from runner.judge.containers import container_failures, excused_incidents, unexcused
 from runner.judge.expressions import (
     conjuncts,
@@ -31,15 +31,18 @@ from runner.judge.propagation import propagation_stats
 from runner.judge.recovery_result import late_recovery
 from runner.judge.run_excuses import RunExcuses
 from runner.judge.sample_results import Resolution
+from runner.judge.standard_frames import StandardFrame, standard_frames
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.node_timeline import BEFORE_S
 from runner.judge.state.occurrences import Event
 from runner.judge.stop_conditions import WatchedCondition, conditions
+from runner.judge.unchecked_damage import UncheckedDamage
 from runner.judge.window import Window
 from runner.judge.window_bounds import as_checked, frames_of
 from runner.judge.window_result import resolve
 from runner.judge.workload_stats import workload_stats
+from runner.networks.protocol import CHECKS
 from runner.plan.control_trial import control_expectations
 from runner.predicates.block_interval import Interval
 from runner.predicates.logic import SEVERITY
@@ -50,7 +53,8 @@ from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario, That
-from runner.scenario.windows import HOLD_S, within_and_hold
+from runner.scenario.standard_checks import RECOVERY, bind, standard_checks
+from runner.scenario.windows import DEADLINE_UNIT, HOLD_S, within_and_hold
 
 
 @dataclass
@@ -65,6 +69,8 @@ class Case:
     graces: list[Grace] = field(default_factory=list)
     safety: Window | None = None
     """The safety conditions without the grace period of ``within``. Only their violation counts."""
+    is_interrupted: bool = False
+    """Whether the next recovery decides in its place, if it has no result."""
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
@@ -104,19 +110,22 @@ def judge(
     unreported_s: float = 0.0,
     stages: bool = True,
     only: Part | None = None,
+    only_recovery: bool = False,
 ) -> Verdict:
     """Return the verdict on the run in ``events`` against the expectations of ``scenario``.
 
     The events are read more than once, so an iterator is buffered in memory. For a run in progress,
     ``unreported_s`` is the time at the journal's end in which a host stall may not have been reported yet.
     ``stages=False`` saves the work of timing the recovery stages and failovers, which decide nothing.
-    ``only`` limits the verdict to some results.
+    ``only`` limits the verdict to some results, and ``only_recovery`` to the standard recoveries.
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
     journal = events if isinstance(events, Reader) else Upgraded(events)
     index, event_count = index_of(journal)
-    units = {**scenario.network.units, **(index.header.get("units") or {})}
+    scenario, units = _as_run(scenario, index)
+    if only_recovery:
+        scenario = replace(scenario, expect=tuple(one for one in scenario.expect if one.name == RECOVERY))
     # The workload checks excuse a node that is still recovering from a fault, for at most this long.
     index.loads.recovery_s = _longest_recovery_s(scenario, units)
     index.config_only = {
@@ -132,16 +141,33 @@ def judge(
         scenario = replace(scenario, expect=control_expectations(scenario))
 
     excuses = RunExcuses(index, proofs, HostStalls.of(index, unreported_s))
-    history, cases, stop_conditions, peer_comparisons = _evaluate_windows(
-        scenario, journal, index, proofs, units, excuses, event_count=event_count, stages=stages, only=only
+    checks = standard_checks(replace(scenario, standard=frozenset(CHECKS)))
+    looks_for_damage = scenario.format == 1 and stages and only is None
+    history, cases, stop_conditions, peer_comparisons, damage = _evaluate_windows(
+        scenario,
+        journal,
+        index,
+        proofs,
+        units,
+        excuses,
+        event_count=event_count,
+        stages=stages,
+        only=only,
+        unchecked=checks.expectations if looks_for_damage else (),
     )
     results = [_resolve_case(case) for case in cases]
     # Brief failures add up only if the steady state did not have them. That takes another replay.
     if recurring := [window for window, result in results if result.recurs]:
         _look_up_steady_failures(recurring, _new_history(scenario, index), journal, index, units)
         results = [_resolve_case(case) for case in cases]
-    expectations = tuple(
-        _verdict(case, *result, index, proofs, units) for case, result in zip(cases, results, strict=True)
+    applied = checks if scenario.standard == set(CHECKS) else standard_checks(scenario)
+    expectations, lacking = standard_results.merged(
+        (
+            _verdict(case, window, result, index, proofs, units)
+            for case, (window, result) in zip(cases, results, strict=True)
+            if not (case.is_interrupted and result.answer is Answer.UNKNOWN)
+        ),
+        applied,
     )
     expectations = with_epoch_caveat(expectations, index, units.get("epoch"))
 
@@ -152,6 +178,7 @@ def judge(
     outcome_inputs = index, expectations, faults, stop_condition_problems, unexcused(containers)
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
+    recorded = (*incidents(index, history), *excused_incidents(containers))
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
         run=str(header.get("run", "")),
@@ -172,18 +199,30 @@ def judge(
         propagation=propagation_stats(scenario, index, history, units),
         remedies=remedies(*outcome_inputs) if verdict == "inconclusive" else (),
         gaps=gaps(*outcome_inputs) if verdict == "inconclusive" else (),
-        incidents=(*incidents(index, history), *excused_incidents(containers)),
+        incidents=standard_results.with_damage(
+            recorded, expectations, checks, damage, is_held=verdict == "held"
+        ),
         containers=containers,
         stops=tuple(stop_verdicts(index)),
+        not_checked=(*standard_results.not_checked(scenario, applied, index, proofs), *lacking),
+        waivers=applied.waivers,
     )
+
+
+def _as_run(scenario: Scenario, index: JournalIndex) -> tuple[Scenario, Mapping[str, float]]:
+    """Return the scenario with the standard checks that the run has derived, and its protocol units."""
+    scenario = bind(scenario, index.derived)
+    units = {**scenario.network.units, **(index.header.get("units") or {})}
+    if scenario.network.has_deadline_unit:
+        units[DEADLINE_UNIT] = scenario.network.units[DEADLINE_UNIT]
+    return scenario, units
 
 
 def windows_of(scenario: Scenario, index: JournalIndex) -> dict[str, Window]:
     """Return the windows of a run's expectations, without any samples, by the names of their results."""
-    units, proofs = {**scenario.network.units, **(index.header.get("units") or {})}, prove(index)
-    rolling = {step.name for step in scenario.timeline if step.roll is not None}
+    (scenario, units), proofs = _as_run(scenario, index), prove(index)
     excuses = RunExcuses(index, proofs, HostStalls.of(index, 0.0))
-    cases = (_cases(expectation, index, proofs, units, rolling, excuses) for expectation in scenario.expect)
+    cases = (_cases(expectation, scenario, index, proofs, units, excuses) for expectation in scenario.expect)
     return {case.name: case.window for own_cases in cases for case in own_cases}
 
 
@@ -205,7 +244,8 @@ def _evaluate_windows(
     event_count: int,
     stages: bool,
     only: Part | None,
-) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons]:
+    unchecked: tuple[Expectation, ...],
+) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons, UncheckedDamage]:
     """Evaluate all expectations, stop conditions and peer comparisons by replaying the journal.
 
     To tell a halt from a normal pause, a ``progress`` check must know how often blocks usually arrive. The
@@ -213,35 +253,38 @@ def _evaluate_windows(
     replayed a second time, with that knowledge available from the start.
 
     Only the first ``event_count`` events are replayed, because the journal of a run in progress may have
-    grown since it was indexed. ``stages`` also times the recovery stages.
+    grown since it was indexed. ``stages`` also times the recovery stages. ``unchecked`` are the standard
+    checks that only look for damage.
     """
-    history = _new_history(scenario, index)
-    rolling_steps = {step.name for step in scenario.timeline if step.roll is not None}
+    observed = replace(scenario, expect=(*scenario.expect, *unchecked))
+    history = _new_history(observed, index)
     for is_second_replay in (False, True):
         cases = [
             case
             for expectation in scenario.expect
-            for case in _cases(expectation, index, proofs, units, rolling_steps, excuses)
+            for case in _cases(expectation, scenario, index, proofs, units, excuses)
             if only is None or case.name in only.names
         ]
         cases = cases if stages else [replace(case, stages={}, graces=[]) for case in cases]
         stop_conditions = list(conditions(scenario, index))
         peer_comparisons = PeerComparisons(history)
+        damage = UncheckedDamage(unchecked, scenario, index, proofs, excuses)
         if only and only.excerpt:
             history.memory.late_intervals = only.intervals
             _replay(only.excerpt, history, peer_comparisons, cases, (), units)
             break
-        _replay(islice(journal, event_count), history, peer_comparisons, cases, stop_conditions, units)
+        all_cases = [*cases, *(Case(window, "") for window in damage.windows)]
+        _replay(islice(journal, event_count), history, peer_comparisons, all_cases, stop_conditions, units)
         # The block intervals that became known only after the steady state.
         late_intervals = history.learned_late(facts_needing_interval(scenario))
         # A fact that failed ``progress`` may just rise irregularly. If so, this has its longest normal pause.
         normal_pauses_s = history.irregular_in_hindsight(_stalled_facts(cases))
         if is_second_replay or not (late_intervals or normal_pauses_s):
             break
-        history = _new_history(scenario, index)
+        history = _new_history(observed, index)
         history.memory.late_intervals = late_intervals
         history.memory.possible_gaps_s = normal_pauses_s
-    return history, cases, stop_conditions, peer_comparisons
+    return history, cases, stop_conditions, peer_comparisons, damage
 
 
 def _new_history(scenario: Scenario, index: JournalIndex) -> History:
@@ -313,13 +356,19 @@ def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
 
 def _cases(
     expectation: Expectation,
+    scenario: Scenario,
     index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
-    rolling: Collection[str],
     excuses: RunExcuses,
 ) -> list[Case]:
-    """Return a case for each window of an expectation. ``rolling`` names the steps that have ``roll``."""
+    """Return a case for each window of an expectation."""
+    if expectation.standard:
+        return [
+            _standard_case(one, excuses)
+            for one in standard_frames(expectation, scenario, index, proofs, units)
+        ]
+    rolling = {step.name for step in scenario.timeline if step.roll is not None}
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
 
@@ -347,6 +396,15 @@ def _cases(
             case.safety = window_for(filter(is_safety, members), frame.occurrence, at_once=True)
         cases.append(case)
     return cases
+
+
+def _standard_case(standard: StandardFrame, excuses: RunExcuses) -> Case:
+    expectation, frame, is_interrupted = standard
+    window = Window(expectation, excuses.added_to(frame, expectation.phase))
+    if expectation.phase != "after":
+        return Case(window, expectation.name)
+    stages = recovery.stage_windows(window) if frame.spans else {}
+    return Case(window, f"{expectation.name} ({frame.occurrence})", stages, is_interrupted=is_interrupted)
 
 
 def view_of(
@@ -556,6 +614,7 @@ def _verdict(
         causes=result.causes,
         late_recovery_s=late_recovery_s,
         progress_limits=window.progress_limits if result.answer is Answer.HELD else (),
+        standard=expectation.standard,
     )
 
 

@@ -6,13 +6,15 @@ once per sample.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any, Literal
 
+from faults.fields import Duration
 from faults.node_pool import Adjacency, ChoiceError
+from runner.judge.derivation import Derivation, last_rise
 from runner.judge.expressions import (
     evaluate,
     facts_needing_interval,
@@ -24,6 +26,7 @@ from runner.judge.expressions import (
 from runner.judge.judge import view_of
 from runner.judge.live_recovery import NOTHING_SEEN, SLACK_S, LiveRecovery
 from runner.judge.other_faults import EDGE_S, OtherFaults, other_faults
+from runner.judge.standard_frames import FaultGroup, fault_groups, in_effect_at, owed_recovery
 from runner.judge.state.history import History
 from runner.judge.state.occurrences import Event, Occurrence
 from runner.observers.peer_lists import OBSERVED_GRAPHS
@@ -38,11 +41,15 @@ from runner.predicates.stops import Stop
 from runner.predicates.view import View
 from runner.predicates.visibility import exceeds_resolution
 from runner.scenario.layers import declarations
-from runner.scenario.model import Expectation, Scenario, That
+from runner.scenario.model import All, Expectation, Scenario, That
+from runner.scenario.standard_checks import HOLD_S, RECOVERY, STEADY, bind
+from runner.scenario.waivers import for_steps
 from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
 
 LATER_S = 1.0
 """The judge opens a window later if nodes are slow to start."""
+RESTART_S = 60.0
+"""A start that comes this soon after a fault's end is the one that the fault has commanded."""
 STOP_REPORT_S = 10.0
 """The time after a stop timeout in which the agent reports the end of the stop."""
 
@@ -75,6 +82,17 @@ class ExpectationStatus:
     """Seconds until the window closes."""
 
 
+@dataclass(frozen=True)
+class RecoveryStatus:
+    """The state of the standard recovery from all the faults so far."""
+
+    has_recovered: bool
+    is_due: bool = False
+    """Whether it is being checked, so that the verdict will have a result for it."""
+    is_missed: bool = False
+    unmet: str = ""
+
+
 @dataclass
 class _Streak:
     """Tracker of the time since which a condition has held continuously."""
@@ -95,14 +113,13 @@ class _Streak:
 class LiveJudge:
     """The evaluator of a live run. Feed it every journaled event."""
 
-    def __init__(self, scenario: Scenario) -> None:
-        self._scenario = scenario
-        self._units = scenario.network.units
+    def __init__(self, scenario: Scenario, *, derives: bool = False) -> None:
+        """With ``derives``, the standard checks in ``scenario`` adapt to the network until it is steady."""
+        self.scenario = scenario
         self.history = History(groups=declarations(scenario.network))
         self.history.memory.random_facts = random_facts(scenario)
-        self._before_streaks = {
-            expectation.name: _Streak() for expectation in scenario.expect if expectation.phase == "before"
-        }
+        self._derivation = Derivation(scenario) if derives and scenario.standard else None
+        self._before_streaks: defaultdict[str, _Streak] = defaultdict(_Streak)
         self._recoveries: dict[tuple[str, str], LiveRecovery] = {}
         """The ``after`` windows that have opened, by expectation and occurrence."""
         self._awaited_recoveries: list[LiveRecovery] = []
@@ -110,11 +127,16 @@ class LiveJudge:
         self._cache: dict[tuple[int, float], tuple[That, Finding]] = {}
         """Results for the latest sample. Each entry keeps its expression so its ``id`` is not reused."""
 
+    @property
+    def _units(self) -> Mapping[str, float]:
+        return self.scenario.network.units
+
     def feed(self, event: Event) -> None:
         """Process one journaled event."""
         for snapshot in self.history.feed(event):
             self._cache.clear()
             if self.history.zero is None:  # the timeline has not begun
+                self._derive(snapshot)
                 self._evaluate_before(snapshot)
             else:
                 self._evaluate_after(snapshot)
@@ -157,6 +179,60 @@ class LiveJudge:
         recovery = LiveRecovery(expectation, times, fault_began_at, late_s=0.0)
         self._awaited_recoveries.append(recovery)
         return recovery
+
+    def standard_recovery(self, now: float) -> RecoveryStatus:
+        """Return whether the network has recovered at ``now`` (run clock); it has without standard checks."""
+        expectation = next((one for one in self.scenario.expect if one.name == RECOVERY), None)
+        groups = self._fault_groups(now) if expectation else []
+        if expectation is None or not groups:
+            return RecoveryStatus(has_recovered=True)
+        if groups[-1].end > now:
+            return RecoveryStatus(has_recovered=False)
+        recovery = self._standard_tracker(expectation, groups)
+        if recovery is None:
+            return RecoveryStatus(has_recovered=now >= groups[-1].end + HOLD_S)
+        is_closed = recovery.is_closed(now - LATER_S)
+        has_recovered = recovery.has_recovered or (is_closed and recovery.state.has_lasted)
+        unmet = "" if recovery.last.answer is Answer.HELD else recovery.last.reason
+        return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet)
+
+    def awaits_own_recovery(self, now: float) -> bool:
+        """Return whether an explicit ``after`` of a single step is still open, and has not been met."""
+        return any(
+            not (one.has_recovered or one.is_closed(now))
+            for one in self._recoveries.values()
+            if one.expectation.of != "faults"
+        )
+
+    def _fault_groups(self, now: float) -> list[FaultGroup]:
+        begun = (one for one in self.history.occurrences.values() if one.start <= now)
+        groups = fault_groups(
+            (one, in_effect_at(one) if one.permanent else self._ended_at(one)) for one in begun
+        )
+        if groups and groups[-1].end < inf:  # the verdict's window opens when the nodes run again
+            last, restarts = groups[-1], self.history.memory.restarts
+            targets = {node for fault in last.faults for node in fault.targets}
+            starts = (
+                min((t for t in restarts.get(node, ()) if t > last.end), default=-inf) for node in targets
+            )
+            last.end = max([last.end, *(t for t in starts if t < last.end + RESTART_S)])
+        return groups
+
+    def _standard_tracker(self, expectation: Expectation, groups: list[FaultGroup]) -> LiveRecovery | None:
+        group = groups[-1]
+        key = expectation.name, group.last.name
+        if key not in self._recoveries or abs(self._recoveries[key].opens - group.end) > LATER_S:
+            owed = owed_recovery(expectation, groups, self.history.quorums, self.scenario.network)
+            if owed is None:
+                return None
+            owed = replace(owed, hold=Duration(HOLD_S + LATER_S / 2))
+            self._recoveries[key] = self._recovery(owed, "", group.end, group.start)
+        return self._recoveries[key]
+
+    def _open_standard(self, expectation: Expectation, now: float) -> list[tuple[str, LiveRecovery]]:
+        groups = self._fault_groups(now)
+        recovery = self._standard_tracker(expectation, groups) if groups and groups[-1].end <= now else None
+        return [(groups[-1].last.name, recovery)] if recovery else []
 
     def idle_from_s(self, name: str) -> float:
         """Return the timeline time from which a fault only waits for its step's end; inf if unknown."""
@@ -211,7 +287,7 @@ class LiveJudge:
 
     def patterns(self) -> dict[str, str]:
         """Map each declared log pattern to the regular expression to watch for."""
-        return patterns(self._scenario)
+        return patterns(self.scenario)
 
     def learnt(self) -> dict[str, float]:
         """Return the learned hold time and, if known, the block interval, in seconds.
@@ -231,7 +307,7 @@ class LiveJudge:
         """Check whether all ``before`` expectations have held long enough at ``now`` (run clock)."""
         if self.history.snapshot is None:
             return SteadyStatus(False, reason="nothing was observed yet")
-        expectations = [expectation for expectation in self._scenario.expect if expectation.phase == "before"]
+        expectations = [expectation for expectation in self.scenario.expect if expectation.phase == "before"]
         if not expectations:
             return self._steady_by_responses(now)
         pending_reasons = []
@@ -266,6 +342,11 @@ class LiveJudge:
         deadline = (self.history.first_sample or now) + within_s
         if now > deadline and (streak.since is None or streak.since > deadline):
             reason = f"{expectation.name}: not met within {within_s:g} s: {streak.last.reason}"
+            if expectation.standard:
+                reason = (
+                    f"the standard checks were not met within {within_s:g} s: {streak.last.reason}; if that "
+                    "is normal for this network, raise 'recovery', or add the check to 'waive'"
+                )
             return SteadyStatus(reached=False, failed=True, reason=reason)
         if streak.since is None:
             return SteadyStatus(reached=False, reason=streak.last.reason)
@@ -293,13 +374,16 @@ class LiveJudge:
         while an interval is unknown. Return None once all are known, or ``allowance_s`` after the first
         sample.
         """
-        if now > (self.history.first_sample or now) + allowance_s:
+        since = self.history.first_sample or now
+        if self._derivation and self.history.snapshot:  # a chain that grows is worth waiting for
+            since = max(since, last_rise(self._timeline_view(self.history.snapshot)))
+        if now > since + allowance_s or now > (self.history.first_sample or now) + 10 * allowance_s:
             return None
         memory = self.history.memory
         # Each layer has its own intervals. A network without layers has a single history.
         histories = memory.by_layer.values() or (memory,)
         unlearned = []
-        for fact in facts_needing_interval(self._scenario):
+        for fact in facts_needing_interval(self.scenario):
             for history in histories:
                 estimators = history.interval_estimators
                 if fact in estimators and not estimators[fact].is_established(now):
@@ -312,9 +396,7 @@ class LiveJudge:
 
     def pending(self, now: float) -> list[ExpectationStatus]:
         """Return the state of every expectation at ``now`` (run clock), for the live view."""
-        return [
-            status for expectation in self._scenario.expect for status in self._statuses(expectation, now)
-        ]
+        return [status for expectation in self.scenario.expect for status in self._statuses(expectation, now)]
 
     # -- internals
 
@@ -375,8 +457,26 @@ class LiveJudge:
             return SteadyStatus(False, reason=grouped(reasons))
         return SteadyStatus(True, learnt=self.learnt())
 
+    def _derive(self, snapshot: Snapshot) -> None:
+        if self._derivation is None:
+            return
+        first_sample_at = self.history.first_sample or snapshot.t
+        view = view_of(
+            self.history,
+            snapshot,
+            phase="before",
+            since=first_sample_at,
+            begun=first_sample_at,
+            units=self._units,
+        )
+        derived = self._derivation.update(view, all_respond=self.all_respond)
+        if derived != self.scenario.derived:
+            if replace(derived, pause_s=0.0) != replace(self.scenario.derived, pause_s=0.0):
+                self._before_streaks.pop(STEADY, None)
+            self.scenario = bind(self.scenario, derived)
+
     def _evaluate_before(self, snapshot: Snapshot) -> None:
-        for expectation in self._scenario.expect:
+        for expectation in self.scenario.expect:
             if expectation.phase == "before":
                 # No fault has begun, so the window's opening serves as the fault's start.
                 first_sample_at = self.history.first_sample or snapshot.t
@@ -384,7 +484,7 @@ class LiveJudge:
                 self._before_streaks[expectation.name].feed(snapshot.t, finding)
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
-        for expectation in self._scenario.expect:
+        for expectation in self.scenario.expect:
             if expectation.phase == "after":
                 self._update_recovery_windows(expectation, snapshot.t)
         self._awaited_recoveries = [
@@ -396,6 +496,11 @@ class LiveJudge:
 
     def _update_recovery_windows(self, expectation: Expectation, t: float) -> None:
         occurrences = self.history.occurrences
+        if expectation.standard:
+            for name, recovery in self._open_standard(expectation, t):
+                if recovery.wants(t):
+                    self._feed(recovery, t, name, OtherFaults())
+            return
         for fault_name, opens, fault_began_at in self._opened_windows(expectation):
             recovery = self._recovery(expectation, fault_name, opens, fault_began_at)
             self._recoveries[expectation.name, fault_name] = recovery
@@ -457,7 +562,8 @@ class LiveJudge:
         snapshot = self.history.snapshot
         if snapshot is None:
             return False
-        if any(recovery.is_undecided(snapshot.t) for recovery in self._recoveries.values()):
+        explicit = (one for one in self._recoveries.values() if not one.expectation.standard)
+        if any(recovery.is_undecided(snapshot.t) for recovery in explicit):
             return True
         return any(
             not exceeds_resolution(snapshot.t - deadline, self.history.memory.sample_s)
@@ -466,7 +572,7 @@ class LiveJudge:
 
     def _halt_deadlines(self, now: Snapshot) -> Iterator[float]:
         """Yield when a lack of progress since the last fault would violate a window that has no end."""
-        for expectation in self._scenario.expect:
+        for expectation in self.scenario.expect:
             phase = expectation.phase
             is_endless = phase == "during" and any(one.end is None for one in self._occurrences(expectation))
             if phase != "always" and not is_endless:
@@ -515,7 +621,7 @@ class LiveJudge:
         it waits just for a node whose grace period ``ready.within`` has extended.
         """
         snapshot, memory = self.history.snapshot, self.history.memory
-        phases = {expectation.phase for expectation in self._scenario.expect}
+        phases = {expectation.phase for expectation in self.scenario.expect}
         if snapshot is None:
             return False
         if "always" in phases:
@@ -590,7 +696,7 @@ class LiveJudge:
         planned_counts = Counter(occurrence.step for occurrence in self.history.occurrences.values())
         return any(
             planned_counts[step.name] < (step.repeat.times if step.repeat else 1)
-            for step in self._scenario.timeline
+            for step in self.scenario.timeline
         )
 
     def _statuses(self, expectation: Expectation, now: float) -> list[ExpectationStatus]:
@@ -603,7 +709,15 @@ class LiveJudge:
                 self._during_status(expectation, occurrence, now)
                 for occurrence in self._occurrences(expectation)
             ]
-        return [self._after_status(expectation, *window, now) for window in self._opened_windows(expectation)]
+        if expectation.standard:
+            statuses = (
+                self._after_status(name, one, now) for name, one in self._open_standard(expectation, now)
+            )
+            return [replace(one, left_s=0.0) if one.state == "held" else one for one in statuses]
+        return [
+            self._after_status(name, self._recovery(expectation, name, opens, began), now)
+            for name, opens, began in self._opened_windows(expectation)
+        ]
 
     def _before_status(self, expectation: Expectation, now: float) -> ExpectationStatus:
         """Return the status of a ``before`` expectation: open until the timeline begins, and then held."""
@@ -627,9 +741,11 @@ class LiveJudge:
             return ExpectationStatus(
                 name, "always", occurrence="", state="waits", answer=Answer.UNKNOWN, reason=reason
             )
-        finding = self._evaluate(
-            expectation.that, "always", since=timeline_start, fault_began_at=timeline_start
-        )
+        begun = {one.step for one in self.history.occurrences.values()}
+        that = for_steps(expectation, begun, self.scenario.network).that
+        finding = NOTHING_SEEN
+        if that != All(()):
+            finding = self._evaluate(that, "always", since=timeline_start, fault_began_at=timeline_start)
         return ExpectationStatus(
             name, "always", occurrence="", state="open", answer=finding.answer, reason=finding.reason
         )
@@ -662,11 +778,8 @@ class LiveJudge:
             name, "during", occurrence.name, "open", finding.answer, finding.reason, left_s=remaining_s
         )
 
-    def _after_status(
-        self, expectation: Expectation, occurrence: str, opens: float, fault_began_at: float, now: float
-    ) -> ExpectationStatus:
+    def _after_status(self, occurrence: str, recovery: LiveRecovery, now: float) -> ExpectationStatus:
         """Return the status of an ``after`` window: open, held (recovered) or closed."""
-        recovery = self._recovery(expectation, occurrence, opens, fault_began_at)
         state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
         if recovery.has_recovered:
             state = "held"
@@ -674,7 +787,7 @@ class LiveJudge:
         held_s = 0.0 if met_since is None else now - met_since
         remaining_s = max(0.0, recovery.closes - now)
         return ExpectationStatus(
-            expectation.name,
+            recovery.expectation.name,
             "after",
             occurrence,
             state,

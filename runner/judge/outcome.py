@@ -255,7 +255,8 @@ def _held_summary(
     expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], control_note: str
 ) -> str:
     """Summarize a held run: its expectations, its faults and its slowest recovery."""
-    subject = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
+    noun = "check" if any(one.standard for one in expectations) else "expectation"
+    subject = f"all {len(expectations)} {noun}s" if len(expectations) > 1 else f"the {noun}"
     text = (f"{subject} held" if expectations else "nothing was expected") + control_note
     text = ", ".join([text, *fault_summary(faults)])
     for phase, noun in (("after", "recovery"), ("during", "failover")):
@@ -263,7 +264,8 @@ def _held_summary(
         if slowest := max(timed, key=lambda one: one.recovery_s or 0.0, default=None):
             seconds = slowest.recovery_s or 0.0
             time = format_measured(seconds, slowest.recovery_range_s or (seconds - 0.1, seconds))
-            text += f"; slowest {noun} {time} ({slowest.name})"
+            name = f"after {slowest.of}" if slowest.standard else slowest.name
+            text += f"; slowest {noun} {time} ({name})"
             break
     return text
 

@@ -45,28 +45,33 @@ def frames_of(
     step. ``proofs`` has each fault occurrence's measurements, ``units`` the seconds of units such as a slot,
     and ``rolling`` the steps that have ``roll``.
     """
-    sample_s = index.every()
     # A check is an expectation that a client added to the live run by calling ``expect()``.
     is_check = expectation.name in index.checks and expectation.phase in ("during", "after")
     build_frames = _check_frames if is_check else _frames
     for frame in build_frames(expectation, index, proofs, units, rolling):
-        is_cut_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
-        frame = replace(
-            frame,
-            tolerate_s=expectation.tolerate.seconds(units) if expectation.tolerate else 0.0,
-            zero=index.start,
-            sample_s=sample_s,
-            ran_to_plan=expectation.phase != "always" or index.end_reason in ("plan", "end"),
-            run_end=index.closed,
-            stall_s=float(index.learnt.get("hold_s") or HOLD_S),
-            cut_short=(abnormal_end(index) or "the run ended") if is_cut_short else "",
+        tolerate_s = expectation.tolerate.seconds(units) if expectation.tolerate else 0.0
+        yield completed(
+            replace(frame, tolerate_s=tolerate_s), expectation, index, () if is_check else rolling
         )
-        for one in index.occurrences.values() if expectation.phase == "after" and not is_check else ():
-            if one.step in rolling and one.unreached and frame.occurrence in (one.name, "faults"):
-                frame = replace(
-                    frame, unfinished=f"'{one.name}' never reached {names(sorted(one.unreached))}"
-                )
-        yield frame.among(frame.others)
+
+
+def completed(frame: Frame, expectation: Expectation, index: JournalIndex, rolling: Collection[str]) -> Frame:
+    """Add to a window's bounds what applies to the whole run: its sampling, its end and its other faults."""
+    sample_s = index.every()
+    is_cut_short = index.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
+    frame = replace(
+        frame,
+        zero=index.start,
+        sample_s=sample_s,
+        ran_to_plan=expectation.phase != "always" or index.end_reason in ("plan", "end"),
+        run_end=index.closed,
+        stall_s=float(index.learnt.get("hold_s") or HOLD_S),
+        cut_short=(abnormal_end(index) or "the run ended") if is_cut_short else "",
+    )
+    for one in index.occurrences.values() if expectation.phase == "after" else ():
+        if one.step in rolling and one.unreached and frame.occurrence in (one.name, "faults"):
+            frame = replace(frame, unfinished=f"'{one.name}' never reached {names(sorted(one.unreached))}")
+    return frame.among(frame.others)
 
 
 def _frames(
@@ -81,7 +86,7 @@ def _frames(
     elif expectation.phase == "always":
         yield _always(index)
     elif expectation.of == "faults":
-        yield _after(expectation, index, [*proofs.values()], "faults", units)
+        yield after_frame(expectation, index, [*proofs.values()], "faults", units)
     else:
         occurrences = [
             occurrence
@@ -98,7 +103,7 @@ def _frames(
                     expectation, index, proofs[occurrence.name], units, rolls=occurrence.step in rolling
                 )
             else:
-                yield _after(expectation, index, [proofs[occurrence.name]], occurrence.name, units)
+                yield after_frame(expectation, index, [proofs[occurrence.name]], occurrence.name, units)
 
 
 def as_checked(expectation: Expectation, index: JournalIndex) -> Expectation:
@@ -178,7 +183,7 @@ def _check_recovery_frame(
     """
     called_at = index.checks[expectation.name]
     # Build the window as if it opened no earlier than the call, which gives it the right end.
-    frame = _recovery_frame(expectation, index, fault_name, fault_began_at, max(called_at, opens), units)
+    frame = recovery_frame(expectation, index, fault_name, fault_began_at, max(called_at, opens), units)
     others = other_faults(index.occurrences.values(), ended_faults, opens, expectation.despite)
     return replace(_opened_at(frame, opens, origin), deadline=opens + within_s, others=others)
 
@@ -192,7 +197,7 @@ def _counts_from_call(origin: str | None, within_s: float) -> bool:
     return origin == "call" if origin else within_s == CHECK_WITHIN_S
 
 
-def _recovery_frame(
+def recovery_frame(
     expectation: Expectation,
     index: JournalIndex,
     fault_name: str,
@@ -361,7 +366,7 @@ def _completion_times(index: JournalIndex, proof: Proof, planned_end: float) -> 
     return [t for t in (*healed_times, *applied_times) if t is not None]
 
 
-def _after(
+def after_frame(
     expectation: Expectation,
     index: JournalIndex,
     proofs: Sequence[Proof],
@@ -381,7 +386,7 @@ def _after(
         return _no_window(fault_name, f"the run was over before '{unfinished}' had ended")
     fault_began_at = min(proof.occurrence.start for proof in temporary)
     last_end = max(end for end in ends if end is not None)
-    frame = _recovery_frame(expectation, index, fault_name, fault_began_at, opens=last_end, units=units)
+    frame = recovery_frame(expectation, index, fault_name, fault_began_at, opens=last_end, units=units)
     started_at = max(
         min(_last_start(index, one), end or 0.0) for one, end in zip(temporary, ends, strict=True)
     )

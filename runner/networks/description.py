@@ -17,6 +17,7 @@ from faults.fields import Duration, DurationField, NamesField, SetField, Targets
 from faults.request import Request
 from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
 from runner.networks.deploy.config import Deploy
+from runner.networks.protocol import Protocol, Waiver
 from runner.networks.tls import TlsField, TlsFields
 from runner.networks.topology import Topology
 from runner.urls import split_url
@@ -171,6 +172,8 @@ class Observe:
     """The HTTP statuses that count as a response, besides 2xx."""
     thousands: tuple[str, ...] = field(default=(), kw_only=True)
     """The facts that are numbers with thousands separators."""
+    protocol: Protocol | None = field(default=None, kw_only=True, compare=False, repr=False)
+    """What the query's preset declares about the protocol."""
 
     @property
     def is_derived(self) -> bool:
@@ -369,6 +372,12 @@ class Network:
     """How each trial deploys the network; None if it exists already or the driver starts it."""
     operations: Mapping[str, Request] = field(default_factory=dict, kw_only=True)
     """The maintenance and membership operations by name."""
+    has_quorum: bool = field(default=False, kw_only=True)
+    """Whether ``quorum`` is declared by the network or a preset, rather than assumed."""
+    recovery: Duration | None = field(default=None, kw_only=True)
+    waive: tuple[Waiver, ...] = field(default=(), kw_only=True)
+    has_deadline_unit: bool = field(default=False, kw_only=True)
+    """Whether the unit ``deadline`` stands for the recovery deadline."""
 
     @property
     def replaces_nodes(self) -> bool:

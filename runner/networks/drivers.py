@@ -167,3 +167,8 @@ def _import_object(import_path: str) -> Any:
     """Import the object that ``module:name`` refers to."""
     module, _, name = import_path.partition(":")
     return getattr(importlib.import_module(module), name)
+
+
+def is_disposable(network: Network) -> bool:
+    """Return whether each run starts or deploys the network for itself."""
+    return driver_keys(network.driver).starts_nodes or network.deploy is not None

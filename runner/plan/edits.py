@@ -17,6 +17,8 @@ from runner.plan.dependencies import step_dependencies
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.scenario import Problem, load
 from runner.scenario.model import Limits, Scenario, Step
+from runner.scenario.standard_checks import bind
+from runner.scenario.validation import RESOLVED, STANDARD
 
 
 class InvalidStep(ValueError):
@@ -57,7 +59,8 @@ def scenario_with_steps(plan: Plan, steps: Sequence[Mapping[str, Any]], since_s:
         {**step, "at": _delay(step["at"], since_s, units)} if "at" in step else step for step in steps
     ]
     timeline = [*(plan.scenario.resolved.get("timeline") or ()), *delayed_steps]
-    return load_document({**plan.scenario.resolved, "timeline": timeline}, "the step")
+    extended = load_document({**plan.scenario.resolved, "timeline": timeline}, "the step")
+    return bind(extended, plan.scenario.derived)
 
 
 def _delay(at: Any, delay_s: float, units: Mapping[str, float]) -> Any:
@@ -97,7 +100,19 @@ def with_expectations(
     existing = scenario.resolved.get("expect") or ()
     kept = [expectation for expectation in existing if not skipped or "before" in expectation]
     expect = [*kept, *more]
-    return load_document({**scenario.resolved, "expect": expect}, scenario.file)
+    document = _without_standard_checks(scenario) if skipped else scenario.resolved
+    return load_document({**document, "expect": expect}, scenario.file)
+
+
+def with_only(scenario: Scenario, expect: Sequence[Any]) -> Scenario:
+    """Return the scenario with no other checks than these expectations. Raises InvalidStep."""
+    document = {**_without_standard_checks(scenario), "abort": [], "expect": list(expect)}
+    return load_document(document, "the expectation")
+
+
+def _without_standard_checks(scenario: Scenario) -> Mapping[str, Any]:
+    document = scenario.resolved
+    return {**document, RESOLVED: {**document[RESOLVED], STANDARD: []}} if scenario.standard else document
 
 
 def without_timeline(scenario: Scenario) -> Scenario:

@@ -27,6 +27,8 @@ from runner.scenario.model import Scenario, Spread, Step
 
 __all__ = ["PlanError", "activate", "activate_batch", "again", "finish", "make", "opens_at", "why_open"]
 
+MAX_REHEARSED_STEPS = 50
+
 Facts = Mapping[str, Mapping[str, Any]]
 
 
@@ -46,9 +48,27 @@ def make(
     empty_plan = Plan(scenario, tuple(nodes), seed, (), baseline_links=baseline, choices=dict(choices or {}))
     plan, problems = _solve(empty_plan, facts={}, graphs={})
     problems += errors.plan_errors(plan)
-    if problems:
+    if problems := problems or _problems_after_recoveries(plan):
         raise PlanError(sorted(problems, key=lambda problem: (problem.line, problem.step)))
     return replace(plan, warnings=tuple(warnings.plan_warnings(plan, activate)))
+
+
+def _problems_after_recoveries(plan: Plan) -> list[PlanProblem]:
+    """Plan the steps that only wait for a recovery, so that their mistakes show before the run starts."""
+    following = [step for step in plan.scenario.timeline if step.follows_recovery]
+    for step in following[:MAX_REHEARSED_STEPS]:
+        ends = (one.start_s if one.end_s is None else one.end_s for one in plan.occurrences)
+        at_s, batches = max(ends, default=0.0) + 1, dict(plan.batches)
+        for roll in (one for one in plan.occurrences if one.pending):
+            batch_s = 1 + max((span.end_s or span.start_s) - span.start_s for span in roll.spans)
+            batches[roll.name] = tuple(at_s + number * batch_s for number in range(len(roll.pending)))
+            at_s += len(roll.pending) * batch_s
+        plan, problems = _solve(
+            replace(plan, activated={**plan.activated, step.name: at_s}, batches=batches), {}, {}
+        )
+        if problems := problems + errors.plan_errors(plan):
+            return problems
+    return []
 
 
 def activate(

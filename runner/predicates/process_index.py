@@ -15,7 +15,7 @@ _Exit = nodes.ExitedEvent | nodes.CrashedEvent
 _Watch = nodes.WatchedEvent | nodes.LinkEvent | nodes.LostEvent | nodes.AmbiguousEvent
 _Stop = nodes.StoppingEvent | nodes.StoppedEvent | nodes.StopCodeEvent
 _Life = nodes.StartedEvent | nodes.PlaceEvent | nodes.HaltedEvent | _Exit | _Stop
-_Event = run.RunEvent | _Life | _Watch | run.EndEvent
+_Event = run.RunEvent | _Life | _Watch | nodes.FinalStopEvent | run.EndEvent
 PROCESS_EVENTS = frozenset(kinds(_Event))
 DATING_S = 1.0
 """The error in the time of a probe's kill: Kubernetes dates its events to the second."""
@@ -73,6 +73,8 @@ class ProcessIndex:
         self.stops: list[Stop] = []
         self.is_torn_down = False
         """Whether the final heal has begun, whose stops are not judged."""
+        self._awaiting_final_stop: set[str] = set()
+        self._started_at: dict[str, float] = {}
         self._last_stop: dict[str, Stop] = {}
         self.deployment_exits: set[str] = set()
         """The nodes that exited during their deployment, and were restarted."""
@@ -116,6 +118,7 @@ class ProcessIndex:
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
             # The node was started, or was discovered (``place``) with running processes.
             self._stopped_by_fault_at.pop(event["node"], None)
+            self._started_at[event["node"]] = t
             # The node runs again, so close its open period of being stopped.
             if spans := self._stopped.get(event["node"]):
                 stopped_at, stopped_until = spans[-1]
@@ -136,6 +139,8 @@ class ProcessIndex:
         elif event["event"] == "run":
             self.records_coverage = bool(event.get("watches_processes"))
             self._hosts = {node["name"]: node.get("host") or "" for node in event.get("nodes", ())}
+        elif event["event"] == "final_stop":
+            self._awaiting_final_stop = set(event["nodes"])
         elif event["event"] == "end":
             self._run_ended = True
 
@@ -173,8 +178,12 @@ class ProcessIndex:
         node = event["node"]
         if event["event"] == "stopping":
             self._last_stop.pop(node, None)
-            if not self.is_torn_down:
-                self.stops.append(self._last_stop.setdefault(node, Stop.of(event)))
+            begun = Stop.of(event)
+            begun.is_final = node in self._awaiting_final_stop
+            begun.process_started = self._started_at.get(node, -inf)
+            self._awaiting_final_stop.discard(node)
+            if begun.is_final or not self.is_torn_down:
+                self.stops.append(self._last_stop.setdefault(node, begun))
             return
         stop = self._last_stop.get(node)
         if stop is None or (stop.end < inf and stop.code is not None):

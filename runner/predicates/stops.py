@@ -40,6 +40,9 @@ class Stop:
     """The panic in the node's log; None if the log was not read."""
     is_planned: bool = False
     """Whether a planned halt explains any failure in it."""
+    is_final: bool = False
+    """Whether it followed the final heal, so that its version would be stopped at least once."""
+    process_started: float = -inf
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Stop:

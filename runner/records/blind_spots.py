@@ -23,6 +23,17 @@ INCLUDED: dict[str, Defect] = {"halt": "refused_writes", "fork": "conflict"}
 """The second defect that a name stands for in a gate's ``covers``."""
 AnalysisStatus = Literal["", "complete", "skipped", "failed"]
 """Empty if the run did not hold, is a trial of a search, or is from a version without the analysis."""
+IncidentKind = Literal[
+    "crash",
+    "conflict",
+    "container",
+    "rollback",
+    "lost_write",
+    "duplicate_write",
+    "stale_read",
+    "not_linearizable",
+    "unrecovered",
+]
 ALWAYS = "always"
 """The period that stands for all periods of a run."""
 
@@ -55,17 +66,25 @@ class CaughtDefect:
 
 @dataclass(frozen=True)
 class Incident:
-    """A crash, a finality conflict or an excused container failure. ``at_s`` counts from the steady state.
+    """Damage that a run recorded, or an excused container failure. ``at_s`` counts from the steady state.
 
-    A verdict lists the lowest conflict and each node's first crash.
+    A verdict lists the lowest conflict and each node's first crash. It lists the other kinds once each, and
+    only if no expectation has reported them.
     """
 
-    kind: Literal["crash", "conflict", "container"]
+    kind: IncidentKind
     at_s: float
     nodes: tuple[str, ...]
     text: str
     log_line: str = ""
     """The panic or other fatal line in a crashed node's log."""
+    waived: bool = False
+    """Whether waivers cover it; only written if true."""
+
+    @property
+    def is_damage(self) -> bool:
+        """Whether the standard checks refuse it."""
+        return self.kind != "container" and not self.waived and (self.at_s >= 0 or self.kind != "crash")
 
 
 def covered(caught: Iterable[CaughtDefect], spots: Iterable[BlindSpot]) -> tuple[str, ...]:

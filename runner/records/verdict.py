@@ -14,6 +14,7 @@ from runner.records.containers import ContainerFailure
 from runner.records.peer_comparison import PeerComparison
 from runner.records.progress_limit import ProgressLimit
 from runner.records.propagation import Propagation
+from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.stops import StopVerdict
 
 SCHEMA = 0
@@ -29,6 +30,8 @@ _RECORDS = {
     "would_have_caught": CaughtDefect,
     "containers": ContainerFailure,
     "stops": StopVerdict,
+    "not_checked": NotChecked,
+    "waivers": AppliedWaiver,
 }
 UNMEASURED = (0.0, None)
 """The bounds of a time about which nothing is known."""
@@ -115,6 +118,8 @@ class ExpectationVerdict:
     A missed failover has its ``within_s`` and null. A violation only by a forbidden event, such as a crash,
     has 0 and null.
     """
+    standard: bool = False
+    """Whether it is a standard check; only written if true."""
 
     @property
     def is_timed(self) -> bool:
@@ -201,7 +206,10 @@ class Latency:
 
 @dataclass(frozen=True)
 class Anomaly:
-    """An acknowledged write that is lost or duplicated on the nodes in ``at``."""
+    """A write that is lost or duplicated on the nodes in ``at``.
+
+    Without an acknowledgement, ``acknowledged_by`` is empty and ``acknowledged_s`` is its scheduled time.
+    """
 
     key: str
     acknowledged_by: str
@@ -288,7 +296,7 @@ class Verdict:
     plugins: tuple[Mapping[str, str], ...] = ()
     """The plug-ins that the run used (kind, name, source, sha256); only written if there are any."""
     incidents: tuple[Incident, ...] = ()
-    """The crashes and the finality conflict that happened; only written if there are any."""
+    """The crashes, the finality conflict and other damage that happened; only written if there are any."""
     blind_spot_analysis: AnalysisStatus = ""
     """Whether the analysis finished, was skipped for a large run, or had an internal error; only if held."""
     blind_spots: tuple[BlindSpot, ...] = ()
@@ -303,6 +311,10 @@ class Verdict:
     """The failures of a deployment's containers that are not nodes; only written if there are any."""
     stops: tuple[StopVerdict, ...] = ()
     """How each graceful stop ended; only written if there are any."""
+    not_checked: tuple[NotChecked, ...] = ()
+    """The standard checks that the run could not apply; only written if there are any."""
+    waivers: tuple[AppliedWaiver, ...] = ()
+    """The waivers of standard checks that applied; only written if there are any."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -316,8 +328,11 @@ class Verdict:
                     _drop_if_empty(outage, "ongoing")
         for fault in plain["faults"]:
             _drop_if_empty(fault, "remedy")
+        for incident in plain["incidents"]:
+            _drop_if_empty(incident, "waived")
+        _drop_if_empty(plain, "not_checked", "waivers")
         for expectation in plain["expectations"]:
-            _drop_if_empty(expectation, "recovery_range_s")
+            _drop_if_empty(expectation, "recovery_range_s", "standard")
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
                 if expectation[optional] in (None, []):  # a time of 0 is kept
                     del expectation[optional]

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from runner.predicates.share import names
 from runner.records.blind_spots import ALWAYS
 from runner.reports.formatting import clean, count
+from runner.reports.standard_checks import not_checked_lines, waiver_lines
 
 Entry = Mapping[str, Any]
 
@@ -52,7 +53,8 @@ def incident_lines(verdict: Entry) -> list[str]:
         line = incident.get("log_line", "")
         # Append the node's log line, unless a reason or an earlier incident already quotes it.
         is_unquoted = line and not any(line in text for text in quoted)
-        texts.append(clean(f"{incident['text']}: {line}" if is_unquoted else incident["text"]))
+        text = f"{incident['text']}: {line}" if is_unquoted else incident["text"]
+        texts.append(clean(f"{text} (waived)" if incident.get("waived") else text))
         quoted.append(line)
     omitted_count = len(texts) - MAX_INCIDENTS
     if omitted_count <= 0:
@@ -67,12 +69,13 @@ def incident_lines(verdict: Entry) -> list[str]:
 
 
 def sections(verdict: Entry, *, max_remedies: int | None = None) -> list[Section]:
-    """Return the statements about what a held run would have caught, and what it did not check.
+    """Return the statements about what a run would have caught, did not check, and has waived.
 
     The blind spots beyond ``max_remedies`` are only named.
     """
-    if reason := _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", "")):
-        return [Section("blind spots", [reason], ", ")]
+    left_out = not_checked_lines(verdict.get("not_checked", ()))
+    waived = Section("waived", waiver_lines(verdict.get("waivers", ())), "; ")
+    reason = _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", ""))
     spots = verdict.get("blind_spots", ())
     missed = not_checked(spots)
     if max_remedies is not None and len(missed) > max_remedies + 1:
@@ -82,7 +85,9 @@ def sections(verdict: Entry, *, max_remedies: int | None = None) -> list[Section
         missed.append(f"{', '.join(nouns)} (see report.html)")
     result = [
         Section("would have caught", _claims(verdict.get("would_have_caught", ())), "; "),
-        Section("not checked", missed, "; "),
+        Section("not checked", left_out + missed, "; "),
+        Section("blind spots", [reason] if reason else [], ", "),
+        waived,
     ]
     return [section for section in result if section.items]
 

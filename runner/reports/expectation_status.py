@@ -22,6 +22,7 @@ from runner.predicates.predicate import Answer
 from runner.predicates.visibility import RESOLUTION_S
 from runner.reports.formatting import format_duration
 from runner.scenario.model import All, Expectation, Named, Scenario, That
+from runner.scenario.standard_checks import HOLD_S, bind
 from runner.scenario.windows import within_and_hold
 
 EVERY_S = 1.0
@@ -34,26 +35,8 @@ class ExpectationStatus:
     """Consumes a run's events and periodically reports the status of its expectations."""
 
     def __init__(self, scenario: Scenario) -> None:
-        # A control trial (``undisturbed``) has no faults, so its ``during`` expectations do not apply.
-        applicable = [
-            expectation
-            for expectation in scenario.expect
-            if not (scenario.undisturbed and expectation.phase == "during")
-        ]
-        # An expectation is split into parts that are evaluated separately. They share its name, so the judge
-        # knows each part by a unique number instead.
-        parts = (part for expectation in applicable for part in _live_parts(expectation))
-        self._parts = {str(index): part for index, part in enumerate(parts)}
-        expect = tuple(replace(part, name=key) for key, part in self._parts.items())
-        self._judge = LiveJudge(replace(scenario, expect=expect))
-        self._units = scenario.network.units
-        windows = (
-            sum(within_and_hold(expectation, self._units))
-            for expectation in scenario.expect
-            if expectation.phase != "before"
-        )
-        # The longest window (``within`` plus ``hold``) that can follow a fault.
-        self._longest_window_s = max(windows, default=0.0)
+        self._judge = LiveJudge(scenario)
+        self._follow(scenario)
         # The minimum time between evaluations. A small network is evaluated at every sample.
         node_count = sum(len(group.members) for group in scenario.network.groups)
         self._every_s = EVERY_S if node_count > SMALL_NETWORK else 0
@@ -68,12 +51,36 @@ class ExpectationStatus:
         self._failing_since: dict[str, float] = {}
         self._is_over = False
 
+    def _follow(self, scenario: Scenario) -> None:
+        # A control trial (``undisturbed``) has no faults, so its ``during`` expectations do not apply.
+        applicable = [
+            expectation
+            for expectation in scenario.expect
+            if not (scenario.undisturbed and expectation.phase == "during")
+        ]
+        # An expectation is split into parts that are evaluated separately. They share its name, so the judge
+        # knows each part by a unique number instead.
+        parts = (part for expectation in applicable for part in _live_parts(expectation))
+        self._parts = {str(index): part for index, part in enumerate(parts)}
+        expect = tuple(replace(part, name=key) for key, part in self._parts.items())
+        self._scenario, self._judge.scenario = scenario, replace(scenario, expect=expect)
+        self._units = scenario.network.units
+        windows = (
+            HOLD_S if expectation.standard else sum(within_and_hold(expectation, self._units))
+            for expectation in scenario.expect
+            if expectation.phase != "before"
+        )
+        # The longest window (``within`` plus ``hold``) that can follow a fault.
+        self._longest_window_s = max(windows, default=0.0)
+
     def feed(self, event: Mapping[str, Any]) -> dict[str, Any] | None:
         """Process one journal event; return a ``standing`` event, with each expectation's status, if due.
 
         One is due after a sample, at most every ``_every_s`` seconds, until the final heal begins.
         """
         self._judge.feed(event)
+        if event["event"] == "steady" and self._scenario.standard:
+            self._follow(bind(self._scenario, self._judge.history.derived))
         now = event["t"]
         self._is_over |= event["event"] in ("heal", "lease")  # an expired lease heals the faults too
         if event.get("may_be_planned"):  # wait for the ``halted`` event, which shows that it is no crash
@@ -249,7 +256,7 @@ def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
     One part has the conditions that await an event, which are not violated as long as it may still occur. The
     other has the remaining conditions. Those that only the end of the run decides are dropped.
     """
-    if expectation.phase == "before":
+    if expectation.phase == "before" or (expectation.standard and expectation.phase == "after"):
         yield expectation
         return
     groups: dict[bool, list[That]] = {}  # keyed by whether the conditions await an event

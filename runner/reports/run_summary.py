@@ -30,6 +30,7 @@ from runner.reports.formatting import (
 )
 from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.propagation_summary import propagation_note, propagation_rows
+from runner.reports.standard_checks import damage_headline
 from runner.reports.workload_summary import format_availability, format_counts
 
 Verdict = Mapping[str, Any]
@@ -91,6 +92,7 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
     title = truncate(name, width - len(outcome) - len(seed_text) - 4)
     seed_width = width - len(title) - len(outcome) - len(": ")
     lines = [f"{paint(title, 'bold')}: {paint.verdict(outcome)}{seed_text:>{seed_width}}"]
+    lines += [paint(f"  {part}", "yellow") for part in wrap(damage_headline(verdict), width - 2) if part]
     reasons = [clean(raw_reason) for raw_reason in verdict.get("reasons", ())]
     for reason in reasons[:3]:
         wrapped = wrap(reason, width - 4)
@@ -189,7 +191,8 @@ def coverage_text(row: Mapping[str, Any]) -> str:
 
 def _coverage_lines(row: Mapping[str, Any], width: int, paint: Paint) -> list[str]:
     """Format an expectation's coverage and caveats as dimmed, indented lines."""
-    texts = filter(None, [coverage_text(row), *(f"note: {text}" for text in row.get("caveats", ()))])
+    coverage = "" if row.get("standard") else coverage_text(row)
+    texts = filter(None, [coverage, *(f"note: {text}" for text in row.get("caveats", ()))])
     return [paint(f"      {part}", "dim") for text in texts for part in wrap(text, width - 6, lines=4)]
 
 

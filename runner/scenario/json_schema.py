@@ -22,7 +22,7 @@ from runner.scenario.network_fields import NetworkFields
 from runner.scenario.observe_fields import ObserveFields
 from runner.scenario.pydantic_errors import models_in
 from runner.scenario.scenario_fields import ScenarioFields
-from runner.scenario.top_level import TOP_KEYS, TopFields
+from runner.scenario.top_level import FORMATS, TOP_KEYS, TopFields
 from runner.scenario.workload_fields import WorkloadFields
 
 Schema = dict[str, Any]
@@ -100,7 +100,7 @@ def _top_level_properties(top_schema: Schema, def_names: dict[type[BaseModel], s
     """
     workload = {"$ref": f"#/$defs/{def_names[WorkloadFields]}"}
     overrides = {
-        "seatrial": {"const": 1},
+        "seatrial": {"enum": list(FORMATS)},
         "parameters": {"type": "object", "additionalProperties": {"not": {"type": "object"}}},
         "sweep": {"type": "object"},
         "network": {"anyOf": [{"type": "string"}, {"$ref": f"#/$defs/{def_names[NetworkFields]}"}]},
@@ -190,7 +190,7 @@ def _step_schema(fields: Schema, fault_classes: Any, def_names: dict[type[BaseMo
         "properties": properties,
         "additionalProperties": False,
         "oneOf": choices,
-        "anyOf": [{"required": ["at"]}, {"required": ["when", "within"]}],
+        "dependentRequired": {"when": ["within"]},
     }
 
 
@@ -259,5 +259,5 @@ def _needs_parameter_alternative(schema: Schema) -> bool:
     """Return whether a schema is that of a constrained scalar, which would reject the text ``$name``."""
     is_non_string_scalar = schema.get("type") in ("integer", "number", "boolean")
     is_constrained = is_non_string_scalar or bool(schema.keys() & {"pattern", "enum", "const"})
-    is_format_version = schema.get("const") == 1  # ``seatrial: 1`` cannot be a parameter
+    is_format_version = schema.get("enum") == list(FORMATS)  # it cannot be a parameter
     return is_constrained and schema != _PARAMETER and "anyOf" not in schema and not is_format_version

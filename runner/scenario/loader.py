@@ -91,7 +91,7 @@ def load(
         else:
             scenario, errors = _check(assembled, params or {}, origin, sha256, discovered)
     if not is_data and document.data is None and not errors:
-        errors = [Problem(shown_as, 1, 1, "the file is empty: a scenario begins with 'seatrial: 1'")]
+        errors = [Problem(shown_as, 1, 1, "the file is empty: a scenario begins with 'seatrial: 2'")]
     ordered = sort_problems(errors, shown_as)
     return Loaded(None if ordered else scenario, ordered, notes)
 
@@ -201,9 +201,7 @@ def _check_document_kind(data: Any, report: Report) -> bool:
     """Return whether parsed YAML can be a scenario. If it is not empty and cannot be one, report why."""
     if not isinstance(data, dict):
         if data is not None:
-            report.add(
-                (), "a scenario must be a mapping: 'seatrial: 1', 'network: …', 'timeline: …', 'expect: …'"
-            )
+            report.add((), "a scenario must be a mapping: 'seatrial: 2', 'network: …', 'timeline: …'")
         return False
     if is_gate(data):
         report.add(("gate",), "this is a gate file, not a scenario: run it with 'seatrial gate'", key=True)

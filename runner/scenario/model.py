@@ -41,8 +41,10 @@ from faults.fields import (
 )
 from faults.plugins import Plugin
 from runner.networks.description import Group, Links, Network, Observe, Ready, Setup
+from runner.networks.protocol import Waiver
 from runner.predicates.predicate import Predicate
 from runner.predicates.share import ShareField
+from runner.records.standard_checks import AppliedWaiver, Derived
 from runner.scenario.problems import Position
 from runner.workload.config import Workload
 
@@ -173,7 +175,8 @@ class Modifier(Values):
 class Roll(Modifier):
     """Applies a fault to one batch of targets after another, as in a rolling restart.
 
-    Set either ``every``, or ``next`` with ``within``.
+    Set either ``every``, or ``next`` with ``within``. In format 2, a roll with neither, such as ``roll: {}``,
+    starts each batch when the network has recovered from the previous one.
     """
 
     short: ClassVar[str | None] = "every"
@@ -190,6 +193,11 @@ class Roll(Modifier):
     """Maximum time to wait for ``next``."""
     batch: Annotated[int, Field(ge=1)] = 1
     """Number of targets in each batch."""
+
+    @property
+    def awaits_recovery(self) -> bool:
+        """Whether the standard checks decide when the next batch starts."""
+        return self.every is None and self.next is None
 
 
 class Spread(Modifier):
@@ -231,8 +239,8 @@ class Repeat(Values):
 class StepFields(Values):
     """A timeline step: one fault, with its start time, duration and modifiers.
 
-    Write the fault as an additional key, as in ``{at: 10s, for: 20s, kill: n1}``. A step needs ``at`` or
-    ``when``.
+    Write the fault as an additional key, as in ``{at: 10s, for: 20s, kill: n1}``. A step without ``at`` and
+    ``when`` begins when the network has recovered from the steps above it. Format 1 needs one of the two.
     """
 
     name: NameField | None = None
@@ -276,6 +284,11 @@ class Step(StepFields):
     named: bool = True
     line: int = 0
 
+    @property
+    def follows_recovery(self) -> bool:
+        """Whether the standard checks alone decide when the step starts."""
+        return self.at is None and self.when is None and self.after_recovery
+
 
 @dataclass(frozen=True)
 class Expectation:
@@ -297,6 +310,10 @@ class Expectation:
     line: int = 0
     tolerate: Duration | None = None
     """How long the condition may fail at a time, in ``during`` and ``always``."""
+    standard: bool = field(default=False, kw_only=True)
+    """Whether it is a standard check. ``after: faults`` then applies wherever no fault is active."""
+    waivers: tuple[AppliedWaiver, ...] = field(default=(), kw_only=True)
+    """The waivers that apply to a standard check in some steps only."""
 
 
 class Abort(Values):
@@ -421,3 +438,15 @@ class Scenario:
     """The installed plug-ins, preset files and predicate files that the scenario uses."""
     unavailable: tuple[str, ...] = ()
     """Why custom predicates cannot be evaluated: their package is missing, or their file was not executed."""
+    format: int = field(default=1, kw_only=True)
+    standard: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The standard checks that ``expect`` includes, as far as they apply: all in format 2."""
+    recovery: Duration | None = field(default=None, kw_only=True)
+    waive: tuple[Waiver, ...] = field(default=(), kw_only=True)
+    derived: Derived = field(default=Derived(), kw_only=True)
+    """What the standard checks in ``expect`` have been adapted to."""
+
+    @property
+    def explicit(self) -> tuple[Expectation, ...]:
+        """The expectations that the author wrote."""
+        return tuple(one for one in self.expect if not one.standard)

@@ -29,14 +29,16 @@ from runner.scenario.layers import unit_conflicts
 from runner.scenario.links import read_links
 from runner.scenario.model import Group, Links, Network, Observe
 from runner.scenario.node_variables import check_node_variables
-from runner.scenario.observe import DEVNET, facts_of, read_observe
+from runner.scenario.observe import DEVNET, facts_of, protocols_of, read_observe
 from runner.scenario.parse_context import Context
 from runner.scenario.participants import read_participants
 from runner.scenario.problems import Loc, closest_name, misspelt, nearest_or_all, spelling_hint
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.request_steps import read_operations
 from runner.scenario.setup_steps import read_setup
+from runner.scenario.top_level import StandardFields
 from runner.scenario.topology import read_topology
+from runner.scenario.windows import DEADLINE_S, DEADLINE_UNIT
 
 NETWORK_KEYS = (
     "driver",
@@ -52,6 +54,9 @@ NETWORK_KEYS = (
     "topology",
     "udp",
     "operations",
+    "workload",
+    "recovery",
+    "waive",
 )
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
@@ -115,7 +120,13 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
     _check_setup_applies(raw, loc, driver, context)
     genesis = read_genesis(raw.get("genesis"), (*loc, "genesis"), setup, facts, context)
-    quorum = _read_quorum(raw, loc, context)
+    preset_quorums = (one.quorum for one in protocols_of(observe or (), members(groups)).values())
+    preset_quorum = next(filter(None, preset_quorums), None) if context.format > 1 else None
+    quorum = preset_quorum if preset_quorum and "quorum" not in raw else _read_quorum(raw, loc, context)
+    standard = read_standard_fields(raw, loc, context)
+    has_deadline_unit = context.format > 1 and DEADLINE_UNIT not in units
+    if has_deadline_unit:
+        units[DEADLINE_UNIT] = DEADLINE_S  # until the standard checks are expanded
     links = read_links(raw.get("links"), (*loc, "links"), context)
     udp = _read_udp(raw.get("udp"), (*loc, "udp"), groups, context)
     operations = read_operations(raw.get("operations"), (*loc, "operations"), context)
@@ -144,6 +155,10 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             file=os.path.realpath(context.report.key_position((*loc, "driver")).file),
             deploy=deploy,
             operations=operations,
+            has_quorum="quorum" in raw or preset_quorum is not None,
+            recovery=standard.recovery,
+            waive=tuple(standard.waive or ()),
+            has_deadline_unit=has_deadline_unit,
         )
         _check_whole_network(network, groups, loc, context, all_nodes_known=complete)
     topology = read_topology(raw, loc, network, context)
@@ -158,6 +173,22 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         quorum=quorum,
         links=links,
     )
+
+
+def read_standard_fields(raw: Mapping[str, Any], loc: Loc, context: Context) -> StandardFields:
+    """Parse ``recovery`` and ``waive`` of a scenario or its network. Report and omit invalid ones."""
+    own = {key: raw[key] for key in StandardFields.model_fields if key in raw}
+    fields = validate_model(StandardFields, own, loc, context.report) or StandardFields()
+    if recovery := fields.recovery:
+        context.mention("duration", recovery, (*loc, "recovery"))
+        if recovery.value <= 0 or recovery.unit.removesuffix("s") == DEADLINE_UNIT:
+            context.report.add((*loc, "recovery"), f"'recovery' must be a time such as 30s, not {recovery}")
+    for index, waiver in enumerate(fields.waive or ()):
+        waiver_loc = (*loc, "waive", index) if isinstance(own["waive"], list) else (*loc, "waive")
+        context.free_text((*waiver_loc, "reason"))
+        for name in waiver.nodes or ():
+            context.mention("target", name, (*waiver_loc, "nodes"))
+    return fields
 
 
 def _check_setup_applies(raw: Mapping[str, Any], loc: Loc, driver: str | None, context: Context) -> None:

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 
-from faults.fields import NAME, DurationField, Values, as_list
+from faults.fields import NAME, DurationField, as_list
 from faults.request import Request
 from runner.networks.config import DiscoveredGroup
 from runner.networks.deploy.config import Deploy
@@ -24,6 +24,8 @@ from runner.scenario.groups import GroupFields
 from runner.scenario.model import Links, Setup
 from runner.scenario.observe import ObserveField
 from runner.scenario.participants import ParticipantFields
+from runner.scenario.top_level import StandardFields
+from runner.scenario.workload_fields import WorkloadFields
 
 
 def _with_observe(group: type[DiscoveredGroup]) -> type[BaseModel]:
@@ -43,7 +45,7 @@ DISCOVERED_GROUPS = {
 _AnyGroup: Any = reduce(or_, DISCOVERED_GROUPS.values(), GroupFields)
 
 
-class _Common(Values):
+class _Common(StandardFields):
     """The network under test: its driver, nodes and observers."""
 
     driver: Annotated[str, Field(json_schema_extra={"enum": list(DRIVERS)})]
@@ -79,7 +81,7 @@ class _Common(Values):
     quorum: str | float = "2/3"
     """Fraction of the stake that a decision must *exceed*: ``1/2``, ``3/4``, ``80%``. Write ``at least 3/4``
     if exactly that fraction is enough. It determines the amount ``f``: of 4 equal nodes, ``3/4`` tolerates no
-    failure, and ``at least 3/4`` tolerates one.
+    failure, and ``at least 3/4`` tolerates one. In format 2, a preset may give another default.
     """
     links: (
         Annotated[list[Links], BeforeValidator(as_list, json_schema_input_type=Links | list[Links])] | None
@@ -87,6 +89,8 @@ class _Common(Values):
     """Baseline latency, packet loss and bandwidth, which apply throughout the run."""
     operations: dict[Annotated[str, Field(pattern=f"^{NAME}$")], Request] | None = None
     """Maintenance and membership requests by name, for ``request: {operation: NAME}`` and ``explore``."""
+    workload: WorkloadFields | list[WorkloadFields] | None = None
+    """Client requests for the scenarios in format 2 that have no ``workload`` of their own."""
 
 
 _SETTINGS = dict.fromkeys(map(driver_keys, DRIVERS))

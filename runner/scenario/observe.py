@@ -18,6 +18,7 @@ from pydantic import BeforeValidator
 import runner.observers
 from faults.fields import Duration, as_list
 from runner.networks.config import SecretFields
+from runner.networks.protocol import Protocol
 from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import points_of
 from runner.observers.logs import groups
@@ -41,7 +42,9 @@ ObserveField = Annotated[
     list[ObserveFields], BeforeValidator(as_list, json_schema_input_type=ObserveFields | list[ObserveFields])
 ]
 _STATUSES: Mapping[Any, Any] = {"4xx": set(range(400, 500)) - {429}, "5xx": range(500, 600)}
-DEVNET = Observe("devnet")
+DEVNET = Observe(
+    "devnet", preset="devnet", protocol=Protocol(quorum="2/3", recovery=Duration(15), blocks="always")
+)
 """The default observer of the built-in network."""
 
 
@@ -306,7 +309,7 @@ def _check_preset_keys(fields: ObserveFields, loc: Loc, context: Context) -> Non
 def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
     """Return the queries of a preset. If it is unknown or invalid, report that and return None."""
     if use in _builtin_observers():
-        return (Observe(use),)
+        return (DEVNET if use == DEVNET.use else Observe(use),)
     if use in presets():
         return preset(use).queries
     if is_external(use, context):
@@ -403,6 +406,11 @@ def parse_preset(file: PresetFile) -> Preset | None:
     )
     if not queries:
         return None
+    if "protocol" in file.data:
+        protocol = validate_model(
+            Protocol, file.data["protocol"], ("protocol",), file.report, what="'protocol'"
+        )
+        queries = tuple(replace(query, protocol=protocol) for query in queries)
     return Preset(file.name, file.about, file.source, file.tried, queries, file.text, file.ran_against)
 
 
@@ -421,6 +429,13 @@ def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
     if queries:
         return queries
     return (DEVNET,) if group.use == "devnet" else ()
+
+
+def protocols_of(shared: tuple[Observe, ...], groups: Iterable[Group]) -> dict[str, Protocol]:
+    """Return what each preset declares about the nodes' protocol. ``shared`` are the network's queries."""
+    network = Network("", (), observe=shared)
+    queries = (query for group in groups if not group.helper for query in queries_of(network, group))
+    return {query.preset: query.protocol for query in queries if query.protocol}
 
 
 def facts_of(queries: Iterable[Observe]) -> frozenset[str]:

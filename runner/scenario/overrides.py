@@ -35,6 +35,8 @@ class Assembly:
     swapped: bool = False
     network_file: str = ""
     overridden: list[Loc] = field(default_factory=list)
+    has_network_workload: bool = False
+    """Whether the scenario's ``workload`` has come from its network."""
 
     def problem(self, mark: Position, message: str) -> None:
         """Record a problem at a source position."""
@@ -59,7 +61,26 @@ def assemble(
         _apply_override(assembly, override)
     # Last, because an override may have changed which file ``network`` names.
     _include_named_network(assembly)
+    _adopt_network_workload(assembly)
+    data = document.data
+    if isinstance(data.get("network"), dict) and "workload" in data["network"]:  # nothing uses it
+        del data["network"]["workload"]
+        assembly.overridden.append(("network", "workload"))
     return assembly
+
+
+def _adopt_network_workload(assembly: Assembly) -> None:
+    """Move the network's ``workload`` to a scenario in format 2 that has none of its own."""
+    document, source = assembly.document, ("network", "workload")
+    network = document.data.get("network")
+    is_offered = isinstance(network, dict) and "workload" in network
+    if not is_offered or document.data.get("seatrial") != 2 or "workload" in document.data:
+        return
+    document.data["workload"] = network.pop("workload")
+    tables: tuple[dict[Loc, Any], ...] = (document.values, document.keys, document.scalar_texts, document.cut)
+    for table in tables:
+        table.update({loc[1:]: value for loc, value in table.items() if loc[:2] == source})
+    assembly.has_network_workload = True
 
 
 def read_file(path: Path, shown: str, problems: list[Problem], at: Position | None = None) -> bytes | None:
@@ -197,6 +218,9 @@ def _apply_override(assembly: Assembly, text: str) -> None:
     # A network file must be included before one of its keys can be overridden.
     if len(parts) > 1 and parts[0] == "network":
         _include_named_network(assembly)
+    elif len(parts) > 1 and parts[0] == "workload" and "workload" not in assembly.document.data:
+        _include_named_network(assembly)
+        _adopt_network_workload(assembly)
     for expanded in _expand_path(assembly.document.data, parts):
         loc = _resolve_path(assembly, expanded, Position(source))
         if loc is not None:
@@ -262,6 +286,13 @@ def _resolve_path(assembly: Assembly, parts: list[str], position: Position) -> L
     return loc
 
 
+def is_network_parameter(assembly: Assembly, name: str) -> bool:
+    """Return whether the network of ``--network`` uses ``$name``, which the scenario need not declare."""
+    sections = ("network", "workload") if assembly.has_network_workload else ("network",)
+    text = str([assembly.document.data.get(section) for section in sections])
+    return assembly.swapped and bool(re.search(rf"\$\{{?{re.escape(name)}(?![a-z0-9_])", text))
+
+
 def parameters_of(
     assembly: Assembly, overrides: Mapping[str, Any]
 ) -> tuple[dict[str, Any], dict[str, Position]]:
@@ -272,7 +303,7 @@ def parameters_of(
     positions = {name: assembly.document.where(("parameters", name)) for name in values}
     for name, value in overrides.items():
         option = f"--param {name}"
-        if name not in values:
+        if name not in values and not is_network_parameter(assembly, name):
             assembly.problem(
                 Position(option), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
             )

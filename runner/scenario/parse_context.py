@@ -86,6 +86,8 @@ class Context:
     in_preset: bool = False
     operations: Mapping[str, Request | None] = field(default_factory=dict, kw_only=True)
     """The network's operations by name; None if a declaration is invalid."""
+    format: int = field(default=1, kw_only=True)
+    has_network_workload: bool = field(default=False, kw_only=True)
 
     def reserves(self, name: str) -> bool:
         """Return whether a name always means a predicate, even if a fact or definition has that name too.

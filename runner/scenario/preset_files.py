@@ -24,7 +24,7 @@ TEST_LEVELS = {
 }
 """The levels to which a preset can have been tested."""
 _KINDS = {"network": "observer preset", "workload": "workload preset"}
-_KEYS = ("about", "source", "tried", "ran_against", "observe", "send", "find", "read", "register")
+_KEYS = ("about", "source", "tried", "ran_against", "observe", "protocol", "send", "find", "read", "register")
 
 
 def describe_testing(tried: str, ran_against: str) -> str:
@@ -101,7 +101,8 @@ def read_external(
     kind = _KINDS[section]
     try:
         if use.endswith(SUFFIXES):  # the path of a file
-            folder = context.folder if section == "network" else context.scenario_folder
+            is_in_network = section == "network" or context.has_network_workload
+            folder = context.folder if is_in_network else context.scenario_folder
             text = context.plugins.read(kind, use, folder / use)
         elif stored_text := context.plugins.stored_text(kind, use):  # a stored run's copy takes precedence
             text = stored_text

@@ -18,8 +18,8 @@ from runner.scenario.workload_fields import WorkloadFields
 class ScenarioFields(TopFields):
     """The top-level keys of a scenario file."""
 
-    seatrial: Literal[1]
-    """Version of the scenario format."""
+    seatrial: Literal[1, 2]
+    """Version of the scenario format. Format 2 applies the standard checks, and format 1 only ``expect``."""
     network: str | NetworkFields
     """Network under test, or the path of a file that describes it."""
     parameters: dict[str, Any] | None = None
@@ -35,8 +35,8 @@ class ScenarioFields(TopFields):
     define: dict[str, ThatField] | None = None
     """Named conditions that can be reused wherever a predicate is accepted."""
     timeline: list[StepFields] | None = None
-    """Steps that inject faults, in any order."""
+    """Steps that inject faults, in any order if they have ``at``."""
     expect: list[ExpectationFields] | None = None
-    """Conditions that must hold before, during or after faults, or always."""
+    """Conditions that must hold before, during or after faults, or always, besides the standard checks."""
     abort: list[Abort] | None = None
     """Conditions that heal all faults and end the trial early."""

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from faults.fault import Fault, catalogue
-from faults.fields import Targets
+from faults.fields import Duration, Moment, Targets
 from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
 from runner.scenario.parse_context import Context, collect
 from runner.scenario.predicates import read_condition
@@ -20,6 +20,7 @@ from runner.scenario.request_steps import read_request
 from runner.scenario.verbatim_scalars import restore_source_text
 
 STEP_KEYS = frozenset(keys_of(StepFields))
+FIRST_STEP_AT = Moment("steady", plus=Duration(1))
 TIMELINE_ONLY = frozenset({"request", "twins"})
 """Steps that are prepared before the network starts, so they cannot be injected later."""
 
@@ -68,6 +69,8 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     if fault is None:
         return parsed
     step_fields = {**dict(fields), "name": name, "kind": kind, "fault": fault}
+    if fields.at is None and fields.when is None:
+        step_fields |= {"after_recovery": True} if index else {"at": FIRST_STEP_AT, "after_recovery": False}
     # Both parts are already validated, so build the step without validating them again.
     step = Step.model_construct(**step_fields, named=fields.name is not None, line=line)
     return ParsedStep(index, loc, name, kind, raw, step, parsed.momentary)
@@ -214,15 +217,16 @@ def _check_step(
         # A misspelt key counts as set, so that it is not also reported as missing.
         return key in raw or (has_unknown_keys and misspelt(key, raw, [*STEP_KEYS, *context.faults]))
 
-    if not is_set("at") and not is_set("when"):
-        context.report.add(loc, "a step needs 'at' (a start time) or 'when' (a predicate, with 'within')")
+    if context.format == 1 and not is_set("at") and not is_set("when"):
+        text = "a step needs 'at' (a start time) or 'when' (a predicate, with 'within')"
+        context.report.add(loc, f"{text}; with 'seatrial: 2', it would follow the step above it")
     if "when" in raw and not is_set("within"):
         report_key("when", "'when' needs 'within': the maximum time to wait for the condition")
     if "within" in raw and "when" not in raw:
         report_key("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
     if fault_class is not None:
         _check_keys_for_fault(raw, kind, fault_class, is_set, report_key)
-    _check_modifiers(fields, raw, report_key)
+    _check_modifiers(fields, raw, report_key, may_await_recovery=context.format > 1)
 
 
 def _check_keys_for_fault(
@@ -269,7 +273,11 @@ def _check_keys_for_fault(
 
 
 def _check_modifiers(
-    fields: StepFields, raw: Mapping[str, Any], report_key: Callable[[str, str], None]
+    fields: StepFields,
+    raw: Mapping[str, Any],
+    report_key: Callable[[str, str], None],
+    *,
+    may_await_recovery: bool,
 ) -> None:
     """Check modifiers that exclude or require each other."""
     for modifier, other in (
@@ -282,7 +290,8 @@ def _check_modifiers(
         if modifier in raw and other in raw:
             report_key(other, f"'{modifier}' and '{other}' cannot be combined in one step")
     if fields.roll is not None:
-        if (fields.roll.every is None) == (fields.roll.next is None):
+        has_both = fields.roll.every is not None and fields.roll.next is not None
+        if has_both or (fields.roll.awaits_recovery and not may_await_recovery):
             report_key(
                 "roll", "'roll' needs either an interval ('roll: 10s') or 'next' (a predicate) with 'within'"
             )

@@ -98,7 +98,7 @@ class _TimeResolver:
             if resolved is None:
                 return None
             start, is_at_exact = resolved
-        exact = is_at_exact and step.when is None  # a ``when`` condition can delay the start
+        exact = is_at_exact and step.when is None and not step.follows_recovery
         if start < 0:
             self.context.report.add(
                 (*parsed.loc, "at"),

@@ -9,7 +9,8 @@ from typing import Annotated
 
 from pydantic import Field
 
-from faults.fields import Values
+from faults.fields import DurationField, Values
+from runner.networks.protocol import WaiversField
 from runner.scenario.model import Limits
 
 TOP_KEYS = (
@@ -25,14 +26,28 @@ TOP_KEYS = (
     "predicates",
     "define",
     "timeline",
+    "recovery",
+    "waive",
     "expect",
     "abort",
     "limits",
 )
+FORMATS = (1, 2)
 TITLE = r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}"
 
 
-class TopFields(Values):
+class StandardFields(Values):
+    """The settings of the standard checks, which a scenario and its network may both have."""
+
+    recovery: DurationField | None = None
+    """Recovery deadline of the standard checks. A scenario's value replaces that of its network. Default: the
+    preset's, or else ``90s``; longer if the block interval or ``ready.within`` needs it.
+    """
+    waive: WaiversField | None = None
+    """Standard checks that a healthy network does not meet, each with a reason."""
+
+
+class TopFields(StandardFields):
     """The top-level fields that need no parser of their own."""
 
     name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None

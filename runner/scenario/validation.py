@@ -7,12 +7,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 import faults.fault
 import runner.predicates.predicate
 from faults.fields import Duration, format_value
+from runner.networks.protocol import CHECKS
+from runner.records.standard_checks import Derived
 from runner.scenario import overrides, parameters
 from runner.scenario.chaostoolkit_settings import KEY, read_toolkit
 from runner.scenario.expectations import ParsedExpectation, read_abort, read_expectation, with_default_names
@@ -26,7 +29,7 @@ from runner.scenario.name_resolution import (
     collect_names,
     name_steps,
 )
-from runner.scenario.network import ParsedNetwork, read_network
+from runner.scenario.network import ParsedNetwork, read_network, read_standard_fields
 from runner.scenario.node_variables import check_templates
 from runner.scenario.parse_context import Context
 from runner.scenario.plugin_usage import PluginUsage
@@ -37,14 +40,17 @@ from runner.scenario.steps import ParsedStep, read_step
 from runner.scenario.sweep import read_sweep
 from runner.scenario.target_checks import check_choices, node_infos
 from runner.scenario.timing_checks import check_phases, check_times
-from runner.scenario.top_level import TOP_KEYS, TopFields
+from runner.scenario.top_level import FORMATS, TOP_KEYS, StandardFields, TopFields
 from runner.scenario.twin_steps import check_twins, with_twin_keys
 from runner.scenario.versions import check_upgrades
+from runner.scenario.waivers import check_waivers
 from runner.scenario.workload_checks import check_availability, check_waiting, check_workload_predicates
 from runner.workload.config import Workload
 
 RESOLVED = "resolved"
 """The key under which a resolved scenario records its source file."""
+STANDARD = "standard"
+"""The key in ``RESOLVED`` that lists the standard checks to apply, in place of the format's default."""
 
 
 class Checker:
@@ -86,6 +92,8 @@ class Checker:
             folder=assembly.folder,
             scenario_folder=assembly.home,
             plugins=PluginUsage(origin),
+            format=1 if data.get("seatrial") == 1 else 2,
+            has_network_workload=assembly.has_network_workload,
         )
 
     def scenario(self, *, allow_exec: bool = False) -> Scenario | None:
@@ -111,6 +119,7 @@ class Checker:
         parameter_values = parameters.recorded_values(self._recorded)
         toolkit = read_toolkit(self.data.get(KEY), parameter_values, self.context)
         sweep = self._read_sweep()
+        standard = self._read_standard(parsed_steps, parsed_network)
 
         check_definitions(self.context, report_unused=not self.origin)
         check_mentions(names, self.context)
@@ -127,19 +136,49 @@ class Checker:
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
         if self.report.found or parsed_network.network is None:
             return None
-        return self._build_scenario(
+        scenario = self._build_scenario(
             top, parsed_network, parsed_steps, expectations, aborts, limits, toolkit, sweep, workload
         )
+        return scenario and self._with_standard_checks(scenario, standard)
+
+    def _read_standard(self, parsed_steps: list[ParsedStep], parsed: ParsedNetwork) -> StandardFields:
+        if self.context.format == 1:
+            for key in StandardFields.model_fields.keys() & self.data.keys():
+                text = f"'{key}' is about the standard checks, which format 1 lacks: write seatrial: 2"
+                self.report.add((key,), text, key=True)
+            return StandardFields()
+        fields = read_standard_fields(self.data, (), self.context)
+        steps = [one.step for one in parsed_steps if one.step]
+        if not self.origin and len(steps) == len(parsed_steps):
+            check_waivers(fields.waive or (), ("waive",), steps, self.context, is_shared=False)
+            shared = parsed.network.waive if parsed.network else ()
+            check_waivers(shared, ("network", "waive"), steps, self.context, is_shared=True)
+        return fields
+
+    def _with_standard_checks(self, scenario: Scenario, fields: StandardFields) -> Scenario:
+        checks = frozenset(self.origin.get(STANDARD, CHECKS if self.context.format > 1 else ()))
+        scenario = replace(
+            scenario,
+            format=self.context.format,
+            standard=checks,
+            recovery=fields.recovery,
+            waive=tuple(fields.waive or ()),
+        )
+        if not checks:
+            return scenario
+        from runner.scenario.standard_checks import bind  # the predicates are slow to import
+
+        return bind(scenario, Derived())
 
     def _read_top_level(self) -> TopFields | None:
         """Check the format version and the top-level keys, and parse the simple top-level fields."""
         version = self.data.get("seatrial")
         if "seatrial" not in self.data and not misspelt("seatrial", self.data, TOP_KEYS):
-            self.report.add((), "'seatrial: 1' is missing: add it to declare the scenario format version")
-        elif "seatrial" in self.data and (version != 1 or isinstance(version, bool)):
+            self.report.add((), "'seatrial: 2' is missing: add it to declare the scenario format version")
+        elif "seatrial" in self.data and (version not in FORMATS or isinstance(version, bool)):
             self.report.add(
                 ("seatrial",),
-                f"{format_value(version)} is not a supported scenario format version: write seatrial: 1",
+                f"{format_value(version)} is not a supported scenario format version: write seatrial: 2",
             )
         if "network" not in self.data and not misspelt("network", self.data, TOP_KEYS):
             self.report.add(
@@ -150,7 +189,8 @@ class Checker:
                 hint = nearest_or_all(key, TOP_KEYS, limit=len(TOP_KEYS))
                 self.report.add((key,), f"unknown key '{key}'{hint}", key=True)
         self.context.free_text(("about",))
-        simple_fields = {name: value for name, value in self.data.items() if name in TopFields.model_fields}
+        simple_keys = TopFields.model_fields.keys() - StandardFields.model_fields.keys()
+        simple_fields = {name: value for name, value in self.data.items() if name in simple_keys}
         return validate_model(TopFields, simple_fields, (), self.report)
 
     def _load_predicate_files(self, files: str | list[str] | None, *, allow_exec: bool) -> None:
@@ -299,6 +339,7 @@ class Checker:
                     ],
                 },
                 **self.context.plugins.metadata(),
+                **({STANDARD: self.origin[STANDARD]} if STANDARD in self.origin else {}),
             },
         }
         return Scenario(

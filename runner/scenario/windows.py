@@ -16,6 +16,9 @@ HOLD_S = 3.0
 """The default ``hold``. A run may extend it based on the measured block interval."""
 BEFORE_WITHIN_S = 60.0
 """The default timeout for reaching the steady state."""
+DEADLINE_S = 90.0
+"""The recovery deadline of a network whose presets give none."""
+DEADLINE_UNIT = "deadline"
 CHECK_WITHIN_S = 2.0
 """The time that ``Network.expect`` allows after the call if no ``within`` is given."""
 

@@ -179,7 +179,7 @@ class AffectedWrite:
     at: float
     """The time of the acknowledgement or, without one, the scheduled time of the request."""
     readers: tuple[str, ...]
-    is_acknowledged: bool
+    is_acknowledged: bool = True
 
 
 def affected_writes(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> Iterator[AffectedWrite]:

@@ -309,7 +309,7 @@ class Workload:
         lookup_specs: Sequence[Mapping[str, Any]],
         done: Callable[[Any], None],
         *,
-        optional_keys: Ranges,
+        optional_keys: Ranges | None = None,
     ) -> None:
         """Read back ``written_keys`` (stream → numbers), and call ``done`` with each node's result.
 
@@ -341,7 +341,7 @@ class Workload:
                 done({"nodes": results})
 
         read_backs = [
-            self._open_key_read_back(spec, written_keys, optional_keys, deadline, results)
+            self._open_key_read_back(spec, written_keys, optional_keys or {}, deadline, results)
             for spec in lookup_specs
         ]
         self._key_read_backs = read_backs

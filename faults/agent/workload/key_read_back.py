@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import chain
 from time import monotonic
+from types import MappingProxyType
 
 from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.workload.found_keys import FoundKeys
@@ -41,7 +42,7 @@ class KeyReadBack:
         of: Mapping[int, Sequence[range]],
         finds: FoundKeys,
         *,
-        optional: Mapping[int, Sequence[range]],
+        optional: Mapping[int, Sequence[range]] = MappingProxyType({}),
         until: float,
         timeout: float,
         done: Callable[[bool | str], None],

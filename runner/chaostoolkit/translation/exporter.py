@@ -169,7 +169,7 @@ class _Export:
         An expectation about a third-party activity is recorded as an omission instead.
         """
         raw = self.resolved.get("expect", ())
-        for expectation, fields in zip(self.scenario.expect, raw, strict=True):
+        for expectation, fields in zip(self.scenario.explicit, raw, strict=True):
             if expectation.of in self.third_party_steps:
                 reason = (
                     f"'{expectation.of}' is run by Chaos Toolkit, "

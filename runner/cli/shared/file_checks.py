@@ -125,12 +125,14 @@ def _describe_size(scenario: Scenario) -> str:
     from runner.reports.formatting import count
 
     nodes = sum(len(group.members) for group in scenario.network.groups)
+    standard = len(scenario.expect) - len(scenario.explicit)
     activities = sum(step.kind == "activity" for step in scenario.timeline)
     return ", ".join(
         (
             count(nodes, "node") if scenario.network.surveyed else "nodes discovered at run time",
             count(len(scenario.timeline) - activities, "fault"),
             *([count(activities, "activity", "activities")] if activities else []),
-            count(len(scenario.expect), "expectation"),
+            *([count(len(scenario.explicit), "expectation")] if scenario.explicit or not standard else []),
+            *([count(standard, "standard check")] if standard else []),
         )
     )

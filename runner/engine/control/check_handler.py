@@ -25,9 +25,7 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
         raise RequestRefused(live.why or "the run is not in progress")
     plan = live.scheduler.plan
     expectation = {**message["expect"], **_phase(plan, live.clock.timeline())}
-    # Copy the running scenario, with the new expectation in place of its expectations and abort rules.
-    document = {**edits.with_actual_durations(plan).resolved, "abort": [], "expect": [expectation]}
-    scenario = edits.load_document(document, "the expectation")
+    scenario = edits.with_only(edits.with_actual_durations(plan), [expectation])
     _require_observed(scenario, plan.scenario)
     name = scenario.expect[0].name
     if any(other.name == name for other in live.expected):

@@ -263,9 +263,7 @@ class TimelineRequests:
         if live.run_control.is_externally_controlled and live.finished_plan is not None:
             plan = live.finished_plan
         expectations = [message["expect"]] if message.get("expect") else []
-        scenario = edits.load_document(
-            {**plan.scenario.resolved, "abort": [], "expect": expectations}, "the expectation"
-        )
+        scenario = edits.with_only(plan.scenario, expectations)
         now = self._now()
         # The end of the run matters only to a client that controls it. Others go on using the network.
         is_over = live.has_ended and live.run_control.is_externally_controlled
@@ -293,11 +291,7 @@ class TimelineRequests:
 
             self._defer(try_reply, reply)
             return
-        # To parse the client's expectation, load the scenario again with that as its only expectation.
-        resolved = live.scheduler.plan.scenario.resolved
-        scenario = edits.load_document(
-            {**resolved, "abort": [], "expect": [message.get("expect")]}, "the expectation"
-        )
+        scenario = edits.with_only(live.scheduler.plan.scenario, [message.get("expect")])
         self._defer(self._poll_expectation(scenario.expect[0], requested_at, reply), reply)
 
     def _poll_expectation(

@@ -33,9 +33,10 @@ def with_blind_spots(
     """Add to a held verdict the defects that its scenario would have missed, and those it would have caught.
 
     Any other verdict is returned unchanged. Unless the user ``requested`` it, the analysis is skipped for a
-    large journal. The limit is a size, not a time, so the same journal always gives the same result.
+    large journal, and in format 2, which says itself what it did not check.
+    The limit is a size, not a time, so the same journal always gives the same result.
     """
-    if verdict.verdict != "held":
+    if verdict.verdict != "held" or (scenario.format > 1 and not requested):
         return verdict
     try:
         with gc_disabled():

@@ -78,6 +78,12 @@ class HealthyQuorums:
         since = max(start, changes[index].at) if index >= 0 else start
         return period._replace(start=max(period.start, start), since=since)
 
+    def modelled(self, t: float) -> QuorumPeriod:
+        """Return the quorum that the faults leave at ``t``, once the nodes that are starting have started."""
+        index = self._model_timeline.index(t)
+        stopped = frozenset(self._model_timeline.changes[index].status() if index >= 0 else ())
+        return self._cached_period(t, index, stopped, stopped)
+
     def _activities_started_by(self, t: float) -> Iterator[tuple[Occurrence, float]]:
         """Yield each request or Chaos Toolkit activity that started by ``t``, and its end (inf if unknown).
 

@@ -95,6 +95,11 @@ class History(Timeline):
         self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
         self._reach: graph_algorithms.Reach | None = None
 
+    @property
+    def index(self) -> JournalIndex:
+        """The index of the journal. In a live run, it has only the kinds of event in ``AHEAD``."""
+        return self._index
+
     # -- events
 
     def feed(self, record: Event) -> tuple[Snapshot, ...]:
@@ -121,8 +126,8 @@ class History(Timeline):
         self._set_up_layers()
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
-        quorums = HealthyQuorums(event, self, self.model_timeline, self.memory.states)
-        self.memory.quorum_at, self.memory.quorum_by_fault = quorums.at, quorums.by_fault
+        self.quorums = HealthyQuorums(event, self, self.model_timeline, self.memory.states)
+        self.memory.quorum_at, self.memory.quorum_by_fault = self.quorums.at, self.quorums.by_fault
 
     def _set_up_layers(self) -> None:
         """Create the state that is kept per layer: the history of its facts, and its peer graphs."""

@@ -440,9 +440,8 @@ class JournalIndex(Timeline):
     @property
     def forced_stops(self) -> list[Stop]:
         """The graceful stops that Seatrial ended with SIGKILL while the run was observed."""
-        return [
-            one for one in self.processes.graceful_stops if one.outcome == "forced" and one.end <= self.closed
-        ]
+        forced = (one for one in self.processes.graceful_stops if one.outcome == "forced")
+        return [one for one in forced if one.is_final or one.end <= self.closed]
 
     @property
     def left_behind(self) -> list[str]:
@@ -470,6 +469,12 @@ class JournalIndex(Timeline):
     def observed_until(self) -> float:
         """The end of observation after the final heal, which excludes the teardown."""
         return float(self.end.get("over", self.end["t"])) if self.end else self.last_t
+
+    @property
+    def judged_until(self) -> float:
+        """The time until which a crash counts: the end of observation, or of the final stops after it."""
+        final_ends = (stop.end for stop in self.processes.stops if stop.is_final and stop.end < inf)
+        return max([self.observed_until, *final_ends])
 
     @property
     def healing(self) -> float:

@@ -11,6 +11,7 @@ from typing import Any
 
 from runner.judge.state.occurrences import Occurrence, occurrence_of
 from runner.records.events.run import ActivityEvent, AnewEvent, SteadyEvent, StepEvent
+from runner.records.standard_checks import Derived
 
 
 @dataclass(eq=False)
@@ -21,6 +22,7 @@ class Timeline:
     begun: float | None = None
     """The time from which observations count: ``zero``, or the latest ``anew`` event."""
     learnt: Mapping[str, Any] = field(default_factory=dict)
+    derived: Derived = field(default_factory=Derived, kw_only=True)
     occurrences: dict[str, Occurrence] = field(default_factory=dict)
     activities: dict[str, ActivityEvent] = field(default_factory=dict)
     """The outcome of each activity, by occurrence name."""
@@ -28,6 +30,7 @@ class Timeline:
     def _steady(self, event: SteadyEvent) -> None:
         self.zero = self.begun = float(event["zero"])
         self.learnt = event.get("learnt") or {}
+        self.derived = Derived.from_json(event.get("derived") or {})
 
     def _step(self, event: StepEvent) -> None:
         self.occurrences[event["trial"]] = occurrence_of(event)

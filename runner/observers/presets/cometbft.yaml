@@ -2,6 +2,7 @@ about: Validators and full nodes of CometBFT, of chains built on it (Cosmos SDK)
 source: https://docs.cometbft.com/v0.38/rpc
 tried: live
 ran_against: CometBFT 0.38.9 and 0.38.26
+protocol: {quorum: 2/3, recovery: 60s}
 observe:
   # Committed blocks are final, so the head is the latest finalized block.
   - http: /status

@@ -4,6 +4,7 @@ about: >-
 source: https://ethereum.github.io/execution-apis
 tried: live
 ran_against: the C-Chain of avalanchego 1.13.5
+protocol: {optional: finalized}
 observe:
   - rpc: eth_getBlockByNumber
     params: [latest, false]

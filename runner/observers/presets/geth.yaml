@@ -6,6 +6,7 @@ about: >-
 source: https://ethereum.github.io/execution-apis
 tried: live
 ran_against: go-ethereum 1.13.15 and 1.17.5
+protocol: {optional: finalized}
 observe:
   - rpc: eth_getBlockByNumber
     params: [latest, false]

@@ -4,6 +4,12 @@ about: >-
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1 and v1)
 tried: live
 ran_against: go-spacemesh 1.7.6
+protocol:
+  recovery: 8 epochs
+  blocks: always
+  waive:
+    - {check: no_conflict, reason: Spacemesh may revert layers}
+    - {check: never_back, reason: Spacemesh may revert layers}
 observe:
   # A node that is short of CPU takes about 1.5 times as long over gRPC as over JSON, whichever client calls it.
   - grpc: spacemesh.v2alpha1.NodeService/Status

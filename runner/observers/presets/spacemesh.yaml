@@ -5,6 +5,12 @@ about: >-
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1)
 tried: live
 ran_against: go-spacemesh 1.7.6
+protocol:
+  recovery: 8 epochs
+  blocks: always
+  waive:
+    - {check: no_conflict, reason: Spacemesh may revert layers}
+    - {check: never_back, reason: Spacemesh may revert layers}
 observe:
   - http: /spacemesh.v2alpha1.NodeService/Status
     post: {}

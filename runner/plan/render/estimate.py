@@ -9,6 +9,8 @@ from itertools import takewhile
 from runner.plan import planner, times
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
+from runner.scenario.model import Step
+from runner.scenario.standard_checks import HOLD_S
 
 
 @dataclass(frozen=True)
@@ -89,7 +91,7 @@ def _start_s(plan: Plan, name: str) -> float | None:
     ended_s = _end_of_earlier_steps(plan, name)
     if ended_s is None:
         return None
-    return max(opens_s, ended_s + _longest_recovery_s(plan))
+    return max(opens_s, ended_s + _longest_recovery_s(plan, plan.steps[name]))
 
 
 def _end_of_earlier_steps(plan: Plan, name: str) -> float | None:
@@ -107,8 +109,10 @@ def _end_of_earlier_steps(plan: Plan, name: str) -> float | None:
     )
 
 
-def _longest_recovery_s(plan: Plan) -> float:
-    """Return the longest ``within`` of the ``after: faults`` expectations, or 0 if none has one."""
+def _longest_recovery_s(plan: Plan, step: Step) -> float:
+    """Return the longest ``within`` of the ``after: faults`` expectations, or a healthy network's wait."""
+    if step.follows_recovery and plan.scenario.standard:
+        return HOLD_S + 1
     recoveries = (
         expectation
         for expectation in plan.scenario.expect
@@ -127,6 +131,8 @@ def _assumptions(plan: Plan, name: str) -> list[str]:
     candidates = {
         "protocol time is assumed to begin at 0s": step.at is not None and step.at.anchor in ("next", "nth"),
         "conditions are assumed to hold at once": step.when is not None,
-        "recoveries are assumed to take until their deadline": step.after_recovery,
+        "recoveries are assumed to take until their deadline": step.after_recovery
+        and not step.follows_recovery,
+        "the network is assumed to recover at once": step.follows_recovery,
     }
     return [text for text, applies in candidates.items() if applies]

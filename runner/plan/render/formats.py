@@ -14,7 +14,7 @@ from runner.plan import descriptions, planner, ports, shaping
 from runner.plan.changes import changes, phases
 from runner.plan.membership import participants_at
 from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
-from runner.plan.render import topology
+from runner.plan.render import standard_checks, topology
 from runner.plan.render.estimate import Estimate, estimate
 from runner.plan.render.svg_timeline import svg
 from runner.plan.validate.unchecked_faults import all_warnings
@@ -43,6 +43,10 @@ def text(plan: Plan, width: int = 100) -> str:
         *_section("faults and targets", list(_fault_lines(plan, estimated, width))),
         *_section("workloads", list(_workload_lines(plan, width))),
         *_section("external programs", list(_program_lines(plan, width))),
+        *_section(
+            "standard checks",
+            [line for check in standard_checks.lines(plan.scenario) for line in _wrapped(check, "  ", width)],
+        ),
         *_section("timeline", list(_timeline_lines(estimated, width))),
         *_section(
             "predicted network state",
@@ -434,6 +438,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
             for window in occurrence_windows(plan, expectation)
         ],
         "warnings": all_warnings(plan),
+        **({"standard": standard_checks.as_json(plan.scenario)} if plan.scenario.standard else {}),
         **({"estimated": predicted} if estimated.steps or estimated.rejected else {}),
     }
 

@@ -21,7 +21,7 @@ def negation_warnings(plan: Plan) -> Iterator[str]:
     nodes = {node.name for node in plan.nodes}
     if len(nodes) <= 1:
         return
-    for expectation in plan.scenario.expect:
+    for expectation in plan.scenario.explicit:
         for leaf in _negated(expectation.that):
             # A leaf is a comparison (``Is``) or a named predicate. Its field ``of``, if any, has the targets.
             subject = leaf if isinstance(leaf, Is) else leaf.predicate

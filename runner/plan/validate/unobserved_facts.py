@@ -64,7 +64,7 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
     yield from dict.fromkeys(_valueless_facts(plan.scenario.network))
     yield from dict.fromkeys(_mixed_facts(plan.scenario.network))
     group_facts = _group_facts(plan.scenario.network)
-    for expectation in plan.scenario.expect:
+    for expectation in plan.scenario.explicit:
         for expression in _leaves(expectation.that):
             reason = _unobserved_reason(expression, group_facts)
             if not reason:

@@ -280,7 +280,7 @@ def _short_pauses(occurrence: PlannedOccurrence) -> Iterator[str]:
 
 def _empty_windows(plan: Plan) -> Iterator[str]:
     """Warn about ``during`` expectations whose ``within`` leaves no time to evaluate them."""
-    for expectation in plan.scenario.expect:
+    for expectation in plan.scenario.explicit:
         if expectation.phase == "during":
             for window in occurrence_windows(plan, expectation):
                 if window.empty:
@@ -293,7 +293,7 @@ def _empty_windows(plan: Plan) -> Iterator[str]:
 
 def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
     """Warn about faults that start in another fault's recovery window and may delay recovery."""
-    for expectation in plan.scenario.expect:
+    for expectation in plan.scenario.explicit:
         if expectation.phase != "after":
             continue
         reported = set()
@@ -372,7 +372,7 @@ def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
     An example is ``connected`` during a partition. ``predicted`` has the phases of the run, in each of which
     the faults do not change.
     """
-    for expectation in plan.scenario.expect:
+    for expectation in plan.scenario.explicit:
         for window in occurrence_windows(plan, expectation):
             overlapping = _phases_in(window, predicted)
             occurrence = next(iter(plan.index.by_name(window.occurrence)), None)

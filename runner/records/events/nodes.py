@@ -32,6 +32,13 @@ class ExitedEvent(FromHost):
     text: NotRequired[str]
 
 
+class FinalStopEvent(Stamped):
+    """After the final heal, these nodes are stopped gracefully, as no step has stopped their versions."""
+
+    event: NotRequired[Literal["final_stop"]]
+    nodes: Sequence[str]
+
+
 class StoppingEvent(FromHost):
     """A fault sent a signal other than SIGKILL to a node. SIGKILL follows after ``timeout_s``."""
 

@@ -81,6 +81,8 @@ class SteadyEvent(Stamped):
     zero: float
     learnt: Mapping[str, float]
     phase: NotRequired[float]
+    derived: NotRequired[Mapping[str, Any]]
+    """What the standard checks were adapted to."""
 
 
 class AnewEvent(Stamped):

@@ -36,6 +36,7 @@ from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.propagation_summary import propagation_note, propagation_rows
 from runner.reports.run_state import RunState
 from runner.reports.run_summary import coverage_text, evidence_cells, recovery_by_group
+from runner.reports.standard_checks import damage_headline
 from runner.scenario.model import Scenario
 
 MAX_GROUPS = 24
@@ -73,6 +74,7 @@ def render_run_report(
         verdict=verdict,
         **_reasons(verdict, violations),
         incidents=blind_spots.incident_lines(verdict),
+        damage=damage_headline(verdict),
         incident_label=blind_spots.incident_label(verdict),
         blind_spots=blind_spots.sections(verdict),
         about=_metadata(scenario, journal, verdict, index.last_t),

@@ -195,8 +195,8 @@ EXPECTATIONS = {
 WHOLE = {
     "unknown top key": (scenario(more="«timelines: []\n"), "did you mean 'timeline'?"),
     "a network's file": ("«driver: local\nnodes: {count: 3, use: devnet}\n", "is a network file"),
-    "wrong version": ("seatrial: «2\n" + NETWORK, "seatrial: 1"),
-    "no version": ("«" + NETWORK, "'seatrial: 1' is missing"),
+    "wrong version": ("seatrial: «3\n" + NETWORK, "seatrial: 2"),
+    "no version": ("«" + NETWORK, "'seatrial: 2' is missing"),
     "no network": ("«seatrial: 1\ntimeline: []\n", "'network' is missing"),
     "not a mapping": ("«- seatrial\n", "a scenario must be a mapping"),
     "sweep of nothing": (

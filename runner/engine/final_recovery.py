@@ -1,0 +1,45 @@
+"""Decides when the standard recovery at the end of a run has a result."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from math import inf
+
+from runner.judge.judge import judge
+from runner.judge.live import LiveJudge
+from runner.judge.state.occurrences import Event
+from runner.scenario.standard_checks import HOLD_S
+
+MAX_JUDGED_NODES = 100
+"""Judging a larger network during its run could outlast the lease, so it is watched for one more hold."""
+LATE_EVIDENCE_S = 15.0
+
+
+class FinalRecovery:
+    """The judge may date a fault's end later than the live run does, and then needs more samples."""
+
+    def __init__(self, watch: LiveJudge, events: Iterable[Event]) -> None:
+        self._watch, self._events = watch, events
+        self._settled_at = inf
+        self._next_check_at = 0.0
+        self._is_decided = False
+
+    def is_decided(self, now: float) -> bool:
+        """Return whether watching for longer cannot give the last recovery a result. Format 1 has none."""
+        status, history = self._watch.standard_recovery(now), self._watch.history
+        if not status.is_due:
+            return status.has_recovered
+        if not (status.has_recovered or status.is_missed):
+            self._is_decided = False
+            return False
+        self._settled_at = min(self._settled_at, now)
+        waited_s = now - self._settled_at
+        if len(history.roster.nodes) > MAX_JUDGED_NODES:
+            return waited_s >= max(HOLD_S, history.hold_s())
+        if not self._is_decided and now >= self._next_check_at:
+            self._next_check_at = now + max(1.0, waited_s / 2)
+            scenario = replace(self._watch.scenario, expect=(), abort=())
+            results = judge(scenario, self._events, stages=False, only_recovery=True).expectations
+            self._is_decided = all(result.verdict != "unknown" for result in results)
+        return self._is_decided or waited_s > max(LATE_EVIDENCE_S, 3 * history.hold_s())

@@ -1,0 +1,62 @@
+"""The versions that ran, and were never stopped gracefully."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import NamedTuple
+
+from runner.judge.state.index import JournalIndex
+from runner.records.standard_checks import AppliedWaiver, NotChecked
+from runner.scenario.model import Group, Network
+from runner.scenario.waivers import is_named
+
+_JUDGED = ("clean", "crashed", "forced", "unknown")
+
+
+class Unstopped(NamedTuple):
+    """A version of a group's program, and the nodes that have it at the end."""
+
+    group: Group
+    version: str
+    nodes: tuple[str, ...]
+
+    def not_checked(self) -> NotChecked:
+        """Describe the crash that the run could not have shown."""
+        program = f"version '{self.version}'" if self.version else "the program"
+        program += "" if self.group.name == "nodes" else f" of {self.group.name}"
+        reason = f"no graceful stop of {program} was tried; add a 'restart' with 'signal: term'"
+        return NotChecked("graceful_stop", reason, "never_stopped")
+
+
+def unstopped_versions(
+    index: JournalIndex, network: Network, waivers: tuple[AppliedWaiver, ...] = ()
+) -> list[Unstopped]:
+    """Return each group's versions that no node, other than a waived one, was seen to stop."""
+    own = [waiver for waiver in waivers if waiver.check == "graceful_stop"]
+    if not all(waiver.nodes for waiver in own):
+        return []
+    waived = [name for waiver in own for name in waiver.nodes]
+    joins, found = index.model_timeline.joins(), []
+    for group in (group for group in network.groups if not group.helper):
+        members = [
+            node
+            for node in group.members
+            if joins.get(node, 0.0) < inf and not is_named(node, group.name, waived)
+        ]
+        states = [{}, *(change.state for change in index.model_timeline.changes)]
+        ran = dict.fromkeys(
+            state.get("versions", {}).get(node) or group.version or "" for state in states for node in members
+        )
+        stopped = {
+            _version_at(index, group, stop.node, stop.process_started)
+            for stop in index.processes.graceful_stops
+            if stop.node in group.members and stop.outcome in _JUDGED
+        }
+        for version in (version for version in ran if version not in stopped):
+            nodes = tuple(node for node in members if _version_at(index, group, node, inf) == version)
+            found.append(Unstopped(group, version, nodes))
+    return found
+
+
+def _version_at(index: JournalIndex, group: Group, node: str, t: float) -> str:
+    return str(index.model_timeline.state(t).get("versions", {}).get(node) or group.version or "")

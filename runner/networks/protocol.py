@@ -1,0 +1,86 @@
+"""What a protocol promises, as its preset or the network file declares it for the standard checks."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal, Self, get_args
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from faults.fields import DurationField, NamesField, Values, as_list, problem
+from faults.quorum import parse_quorum
+
+Check = Literal[
+    "up",
+    "connected",
+    "agree",
+    "progress",
+    "serves",
+    "available",
+    "no_crash",
+    "graceful_stop",
+    "no_conflict",
+    "never_back",
+    "nothing_lost",
+    "nothing_twice",
+    "no_stale_read",
+    "linearizable",
+]
+CHECKS: tuple[Check, ...] = get_args(Check)
+_BY_FACT = ("agree", "progress", "no_conflict", "never_back")
+_BY_NODE = (*_BY_FACT, "up", "connected", "serves", "no_crash", "graceful_stop")
+
+
+class Waiver(Values):
+    """Removes a standard check, for all or some steps and nodes. It has no effect on ``expect``.
+
+    Every verdict and gate decision lists the waivers that applied, with their reasons.
+    """
+
+    check: Check
+    """Standard check to waive."""
+    reason: Annotated[str, Field(pattern=r"\S")]
+    """Why a healthy network does not meet the check."""
+    steps: Annotated[NamesField, Field(min_length=1)] | None = None
+    """Names of steps, or kinds of fault such as ``power_loss``. The check is waived from the start of each
+    until the first step after its recovery. Default: the whole run.
+    """
+    nodes: Annotated[NamesField, Field(min_length=1)] | None = None
+    """Nodes, groups or targets of a step that need not meet the check. Default: all nodes."""
+    fact: str | None = None
+    """Fact for which to waive ``agree``, ``progress``, ``no_conflict`` or ``never_back``. Default: all."""
+
+    @model_validator(mode="after")
+    def _has_valid_scope(self) -> Self:
+        if self.fact and self.check not in _BY_FACT:
+            raise problem("fact", "'{check}' examines no single fact: remove 'fact'", check=self.check)
+        if self.nodes and self.check not in _BY_NODE:
+            text = "'{check}' is about the whole network: remove 'nodes', or narrow the workload's targets"
+            raise problem("nodes", text, check=self.check)
+        if self.steps and self.check == "graceful_stop":
+            raise problem("steps", "'graceful_stop' follows the last step: remove 'steps'")
+        return self
+
+
+WaiversField = Annotated[list[Waiver], BeforeValidator(as_list, json_schema_input_type=Waiver | list[Waiver])]
+
+
+def _quorum(value: Any) -> float:
+    if (quorum := parse_quorum(str(value))) is None:
+        raise problem("quorum", "'quorum' must be a fraction of the stake, such as 1/2 or 2/3")
+    return quorum
+
+
+class Protocol(Values):
+    """The ``protocol`` section of an observer preset."""
+
+    quorum: Annotated[float, BeforeValidator(_quorum)] | None = None
+    """The default of the network's ``quorum`` in format 2."""
+    recovery: DurationField | None = None
+    """The default recovery deadline. It is ignored if the network does not declare its unit."""
+    durable_height: bool = False
+    """Whether ``height`` never decreases, not even after a crash."""
+    blocks: Literal["always", "on_demand"] | None = None
+    """Whether the chain grows without transactions. Default: as the steady state shows."""
+    optional: NamesField = ()
+    """The facts that some chains do not report."""
+    waive: WaiversField = Field(default_factory=list)

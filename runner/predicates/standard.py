@@ -1,0 +1,138 @@
+"""The forms of the predicates that the standard checks use. They need no figures from the user."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from math import ceil, inf, nextafter
+
+from faults.fields import DurationField
+from runner.predicates.available import Available
+from runner.predicates.chain_safety import Agree
+from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.predicates.quorum_period import QuorumPeriod
+from runner.predicates.quorum_work import Work, required_work
+from runner.predicates.request_baseline import MIN_NODE_REQUESTS
+from runner.predicates.serves import Serves, evaluation_time
+from runner.predicates.share import names
+from runner.predicates.spans import Spans
+from runner.predicates.up import Up
+from runner.predicates.view import View
+from runner.predicates.visibility import RESOLUTION_S
+from runner.predicates.workload import MIN_REQUESTS, recent_s
+from runner.predicates.workload_coverage import CHECK_SEND
+from runner.workload.history import WorkloadHistory, tally
+
+SETTLED_S = 4.0
+"""A fault that begins this soon after a heal meets a network that may not have recovered."""
+
+
+class RunningUp(Up):
+    """``up`` for those of the targets that should be running, even if ``but`` selects them."""
+
+    def examine(self, view: View) -> Evidence:
+        """Leave out the targets that a fault has stopped."""
+        stopped = (node for node in view.targets(self) if not view.is_running(node))
+        return Up.examine(self.model_copy(update={"but": (*(self.but or ()), *stopped)}), view)
+
+
+class KeepsUp(Agree):
+    """``agree`` with a lag of what the chain has gained within the resolution, however fast it grows."""
+
+    def examine(self, view: View) -> Evidence:
+        """Compare the targets with the present lag."""
+        estimator = view.memory.interval_estimators.get(self.per or self.fact)
+        since = view.now.t - RESOLUTION_S - view.memory.visibility.poll_interval_s(self.fact)
+        gain = sum(gain for t, gain in estimator.rises if t > since) if estimator else 0
+        return Agree.examine(self.model_copy(update={"lag": max(1, ceil(gain))}), view)
+
+
+class EachServes(Serves):
+    """``serves`` whose steady state allows read-only replicas: nodes that reject every request."""
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Before the faults, require some acknowledgements. Later, compare each node with that time."""
+        recipients = [node for node in view.judged(self) if node in load.streams]
+        if view.phase != "before" or not recipients:
+            return super().examine_load(load, view)
+        now = evaluation_time(load, recipients, view)
+        period_s = max(recent_s(load, len(recipients)), (MIN_NODE_REQUESTS + 1) * load.every, RESOLUTION_S)
+        start = max(load.started_at, now - period_s)
+        recent = {node: tally([(load.streams[node], start, now)]) for node in recipients}
+        due = [requests.due for requests in recent.values()]
+        if sum(due) < MIN_REQUESTS or min(due) < MIN_NODE_REQUESTS:
+            return Evidence(pending=Gap("too few requests were due yet", "increase the workload's 'rate'"))
+        if not any(requests.acknowledged for requests in recent.values()):
+            return Evidence(counterexample=f"no node acknowledges a request; {CHECK_SEND}")
+        nodes: dict[str, NodeEvidence] = {
+            node: (Observed.MATCH, "responds to requests")
+            if requests.acknowledged or requests.rejected == requests.due
+            else (Observed.MISMATCH, "responds to no request")
+            for node, requests in recent.items()
+        }
+        read_only = [node for node, requests in recent.items() if not requests.acknowledged]
+        note = f"{names(read_only)} rejected every request of {load.name}, which counts as read-only"
+        return Evidence(summary="requests are served", nodes=nodes, caveats=(note,) if read_only else ())
+
+
+class AvailableInFaults(Available):
+    """``available`` while a fault is active, with one timer for the whole fault.
+
+    What it cannot decide is a caveat, because the recovery from the same fault is checked too.
+    """
+
+    reviews_window = False
+    deadline: DurationField
+    """The limit that replaces ``within`` while the network is recovering, as from a lost quorum."""
+
+    def examine(self, view: View) -> Evidence | Sequence[Evidence]:
+        """Report an outage of a healthy quorum."""
+        period, works = view.memory.quorum_at(view.now.t), required_work(view, self.fact)
+        faults = Spans(view.memory.faults).overlapping(view.now.t, view.now.t)
+        for work in works if faults and period.is_healthy else ():
+            evidence = self._examine_work(work, period, faults[0][0], view)
+            if evidence and evidence.counterexample:
+                return evidence
+        return Evidence(
+            summary=f"no healthy quorum was out of service for more than {self.within}",
+            coverage=(Coverage("healthy quorum per sample", 1),),
+            caveats=tuple(self._short_outages(works, view)) if view.window_has_closed else (),
+            distance=0.0,
+            unit="s",
+        )
+
+    def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
+        """Yield nothing, because the run continues until the network has recovered anyway."""
+        return iter(())
+
+    def _examine_work(self, work: Work, period: QuorumPeriod, began: float, view: View) -> Evidence | None:
+        now, within_s = work.known_until(period), self.within.seconds(view.units)
+        if isinstance(now, Gap) or work.last(period, max(began, now - within_s - work.delay_s), now):
+            return None
+        since, was_lost = _healthy_since(period, began, view)
+        start = max(since, began, view.since, work.begins)
+        last = work.last(period, start, now)
+        healed = max((end for _, end in view.memory.faults if end <= began), default=-inf)
+        is_recovering = last is None and (was_lost or began - healed < SETTLED_S)
+        limit = self.model_copy(update={"within": self.deadline}) if is_recovering else self
+        return limit._examine(work, period._replace(start=start), replace(view, window_has_closed=False))
+
+    def _short_outages(self, works: Sequence[Work], view: View) -> Iterator[str]:
+        for name, (_, period, end) in view.memory.quorum_by_fault(view.since, view.now.t).items():
+            for work in works if period.is_healthy else ():
+                idle_s = end - (work.last(period, period.start, end) or period.start)
+                if idle_s > max(RESOLUTION_S, work.usual_s) + RESOLUTION_S:
+                    yield (
+                        f"{work.symptom} in the last {idle_s:.0f} s of {name}; a fault must last longer "
+                        f"than {self.within} to show whether the quorum takes over"
+                    )
+
+
+def _healthy_since(period: QuorumPeriod, began: float, view: View) -> tuple[float, bool]:
+    """Return since when there has been a healthy quorum, and whether it was lost after ``began``."""
+    while period.since > began:
+        previous = view.memory.quorum_at(nextafter(period.since, -inf))
+        if not previous.is_healthy:
+            return period.start, True
+        period = previous
+    return period.start, False

@@ -1,0 +1,58 @@
+"""What the journal and the verdict record about the standard checks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Literal
+
+
+@dataclass(frozen=True)
+class Derived:
+    """What the steady state showed about a network, which adapts the standard checks to it."""
+
+    pause_s: float = 0.0
+    """The longest normal time between two blocks; 0 if it was not measured."""
+    unreported: tuple[str, ...] = ()
+    """The optional facts that no node of a group reported, as ``GROUP.FACT``."""
+    unshared: tuple[str, ...] = ()
+    """The facts that are no points, and in which the healthy nodes differed."""
+    idle: bool = False
+    """Whether the chain stood still, as one does that makes blocks only for transactions."""
+    unconnected: bool = False
+    """Whether no connection between the nodes could be observed."""
+
+    @classmethod
+    def from_json(cls, data: Mapping[str, Any]) -> Derived:
+        """Build the values from a ``steady`` event's ``derived``, ignoring unknown keys."""
+        known = {key: value for key, value in data.items() if key in cls.__dataclass_fields__}
+        lists: dict[str, Any] = {key: tuple(value) for key, value in known.items() if isinstance(value, list)}
+        return cls(**known | lists)
+
+
+@dataclass(frozen=True)
+class NotChecked:
+    """A standard check that did not apply to a run, although nobody waived it."""
+
+    check: str
+    reason: str
+    cause: Literal["unobserved", "idle", "permanent_fault", "never_stopped"] = "unobserved"
+    """Whether the network file gives the check nothing to examine, the chain stood still although no preset
+    says that it may, a fault was never healed, or a version was never stopped gracefully.
+    """
+    fact: str = ""
+
+
+@dataclass(frozen=True)
+class AppliedWaiver:
+    """A waiver that removed a standard check from a run, or a part of it."""
+
+    check: str
+    reason: str
+    source: str
+    """``scenario``, ``network``, ``preset NAME`` or ``step NAME``."""
+    steps: tuple[str, ...] = ()
+    """The steps for which the check was waived; empty for the whole run."""
+    nodes: tuple[str, ...] = ()
+    """The nodes for which it was waived, as written; empty for all."""
+    fact: str = ""
