@@ -75,7 +75,7 @@ class History:
                     if not previous.unhealthy and previous.exit_code != ABORTED:
                         by_sequence[previous_sequence] = replace(previous, left_unhealthy=True)
             # A trial that was interrupted before its steady state has injected no faults.
-            if not entry.is_interrupted or entry.result.began:
+            if entry.result.began or not (entry.is_interrupted or entry.result.unsupported):
                 last_on_network[network] = sequence
         return [
             result for sequence, result in by_sequence.items() if not self.entries[sequence].is_interrupted
@@ -179,6 +179,8 @@ def _with_recorded_exit(result: Result, ending: TrialExit) -> Result:
         is_unreadable=result.is_unreadable or journal_is_lost,
         broken=tuple(sorted({*result.broken, *ending.broken})),
         starved=bool(ending.starved_among) and ending.outcome == result.outcome == "inconclusive",
+        damage=result.damage or ending.damage,
+        unsupported=ending.unsupported,
     )
 
 

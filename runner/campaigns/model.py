@@ -12,6 +12,7 @@ from typing import Literal
 from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
 from runner.records.containers import ContainerFailure
+from runner.records.standard_checks import AppliedWaiver, NotChecked
 
 Outcome = Literal["held", "violated", "inconclusive"]
 
@@ -34,6 +35,8 @@ class Series:
     partial: tuple[str, ...] = ()
     """The predicates of ``never`` that are checked only in part of each trial."""
     has_faults: bool = True
+    optional: bool = field(default=False, kw_only=True)
+    """Whether it is left out if a host lacks a capability that it needs."""
 
     @property
     def network_key(self) -> str:
@@ -107,6 +110,9 @@ class Gate:
     """The image of the pods that run the trials; empty if they run on this machine."""
     params: Mapping[str, str] = field(default_factory=dict)
     """The values of ``--param``."""
+    format: int = field(default=1, kw_only=True)
+    left_out: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """The optional scenarios that the network cannot support, each with the reason."""
 
     def trials(self) -> int:
         """Return the total number of planned trials."""
@@ -179,6 +185,15 @@ class Result:
     """Whether a node of an inconclusive trial exited during the start-up or deployment."""
     starved: bool = False
     """Whether the trial is inconclusive because ``--jobs auto`` ran too many at once."""
+    damage: tuple[Incident, ...] = field(default=(), compare=False, kw_only=True)
+    """The violated safety checks and the incidents that no waiver covers."""
+    waivers: tuple[AppliedWaiver, ...] = field(default=(), compare=False, kw_only=True)
+    not_checked: tuple[NotChecked, ...] = field(default=(), compare=False, kw_only=True)
+    has_standard_checks: bool = field(default=False, compare=False, kw_only=True)
+    is_idle: bool = field(default=False, compare=False, kw_only=True)
+    """Whether the chain stood still and no workload was checked, so that no liveness was examined."""
+    unsupported: str = field(default="", compare=False, kw_only=True)
+    """The capability that a host lacked, if the trial was refused for that."""
 
     @property
     def uses_allowance(self) -> bool:

@@ -196,9 +196,8 @@ class CampaignScheduler:
         if self.ended_by or (self._decision.is_settled and not self._run_all):
             return []
         running = self._pool.running
-        waiting = remaining_trials(
-            self._gate, self._decision.tallies, self.results, running, whole=self._run_all
-        )
+        results = [result for result in self.results if result.trial.series not in self._decision.left_out]
+        waiting = remaining_trials(self._gate, self._decision.tallies, results, running, whole=self._run_all)
         limit_s = self._gate.time_s
         if limit_s is not None and self._clock.now() > limit_s and (waiting or running):
             self.ended_by = f"{TIME_LIMIT_REACHED} ({limit_s:g} s)"
@@ -222,9 +221,12 @@ class CampaignScheduler:
     def _on_result(self, entry: Entry) -> None:
         """Report a result and update the decision. End the session if more trials cannot help."""
         result = entry.result
+        self._update_decision()
+        if reason := self._decision.left_out.get(result.trial.series):
+            self._pool.note(f"left out {result.trial.series}: {reason}")
+            return
         if not entry.is_interrupted:
             self._on_trial(result)
-        self._update_decision()
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
         elif result.unhealthy and self._remains_unhealthy(entry):

@@ -25,7 +25,7 @@ from runner.scenario.model import Scenario
 from runner.scenario.overrides import read_file
 from runner.scenario.parameters import format_scalar, recorded_values
 from runner.scenario.plugin_usage import PluginUsage
-from runner.scenario.validation import RESOLVED
+from runner.scenario.validation import RESOLVED, STANDARD
 
 _LABELS = frozenset({"seatrial", "name", "about", "parameters", "sweep", RESOLVED})
 _RELEASE = re.compile(
@@ -404,6 +404,10 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str, Mapp
     origin = document[RESOLVED] if isinstance(document.get(RESOLVED), Mapping) else {}
     home = os.path.normpath(str(origin["home"])) if origin.get("home") else ""
     settings = {k: v for k, v in document.items() if k not in _LABELS}
+    if document.get("seatrial", 1) != 1:  # the identities that earlier releases stored have no format
+        settings["seatrial"] = document["seatrial"]
+    if STANDARD in origin:
+        settings[STANDARD] = origin[STANDARD]
     plugins = PluginUsage(origin)
     for plugin in plugins.stored_plugins():
         settings[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"

@@ -233,6 +233,8 @@ class TrialPool:
                 edited=edited,
                 nodes_missing=nodes_missing,
                 starved_among=starved_among,
+                damage=result.damage,
+                unsupported=next(iter(ended.unsupported.values()), "") if code == BAD_INPUT else "",
             )
             self._close(attempt, ending)
         if killed_by_signal and not cancelled:  # the trial could not release its lease

@@ -15,6 +15,7 @@ from pydantic import TypeAdapter
 
 from runner.campaigns.model import GateTrial, Outcome, Result
 from runner.input_files import read_bytes
+from runner.records.blind_spots import Incident
 from runner.records.run_directory import DirectoryError, RunDirectory
 
 FOLDER = "attempts"
@@ -38,6 +39,8 @@ class TrialExit:
     """Whether the trial was refused after a reset, although the same scenario had run before."""
     starved_among: int = 0
     """If ``--jobs auto`` made the trial inconclusive, the number of trials that it ran at once."""
+    damage: tuple[Incident, ...] = ()
+    unsupported: str = ""
 
 
 @dataclass(frozen=True)

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, get_args
 
+from runner.campaigns.gate.damage import damage_in, is_idle
 from runner.campaigns.gate.never_rule import examine, stored_scenario
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.input_files import read_bytes, read_json
@@ -72,6 +73,11 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         covered=covered(verdict.would_have_caught, verdict.blind_spots),
         incidents=verdict.incidents,
         containers=unexcused(verdict.containers),
+        damage=damage_in(verdict),
+        waivers=verdict.waivers,
+        not_checked=verdict.not_checked,
+        has_standard_checks=any(one.standard for one in verdict.expectations),
+        is_idle=is_idle(verdict),
     )
     if verdict.verdict != "inconclusive":
         return result
@@ -117,6 +123,8 @@ def _result_without_verdict(
     )
     if not _has_events(directory):
         return result
+    with suppress(OSError, ValueError, JournalError):
+        result = replace(result, damage=damage_in(_judged_again(directory)))
     inspection = _Inspection(directory)
     crashed = "no_crash" in never and (node_exited or inspection.may_have_crashed)
     return replace(result, may_have_crashed=crashed, is_unreadable=inspection.is_damaged)
@@ -234,10 +242,14 @@ def _verdict(directory: RunDirectory) -> Verdict:
         return verdict
     except (OSError, ValueError):
         with suppress(OSError, ValueError, JournalError):
-            verdict = judge(stored_scenario(read_bytes(directory.scenario)), Reader(directory.journal))
+            verdict = _judged_again(directory)
             if verdict.verdict == "violated":
                 return verdict
         raise
+
+
+def _judged_again(directory: RunDirectory) -> Verdict:
+    return judge(stored_scenario(read_bytes(directory.scenario)), Reader(directory.journal))
 
 
 def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str]:

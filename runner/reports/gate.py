@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from runner.predicates.share import names
 from runner.reports.blind_spots import MAX_INCIDENTS, not_checked
 from runner.reports.formatting import Paint, clean, count, format_sampled, truncate, wrap
+from runner.reports.standard_checks import not_checked_lines, waiver_lines
 
 TONES = {"launch": "green", "do not launch": "red", "cannot tell": "yellow"}
 HEADING = ("scenario", "held", "pass rate", "recovered after", "baseline")
@@ -77,16 +78,40 @@ def markdown(gate: Mapping[str, Any]) -> str:
     return "\n".join(lines) + "\n"
 
 
+def omissions(gate: Mapping[str, Any]) -> list[str]:
+    """Return the scenarios that a gate left out, the checks that did not apply, and the waivers."""
+    return [
+        *(clean(f"left out {one['scenario']}: {one['reason']}") for one in gate.get("left_out", ())),
+        *_by_scenarios(gate, "not_checked", "not checked", not_checked_lines),
+        *_by_scenarios(gate, "waivers", "waived", waiver_lines),
+    ]
+
+
+def _by_scenarios(
+    gate: Mapping[str, Any], key: str, label: str, describe: Callable[[list[Mapping[str, Any]]], list[str]]
+) -> Iterator[str]:
+    """Yield a line for the entries that the same scenarios share, and name those unless they are all."""
+    ran = {series["name"] for series in gate["series"] if series["held"] + series["violated"]}
+    entries: dict[str, list[Mapping[str, Any]]] = {}
+    for entry in gate.get(key, ()):
+        scope = "" if ran <= set(entry["scenarios"]) else f" in {names(sorted(entry['scenarios']), 3)}"
+        entries.setdefault(scope, []).append(entry)
+    for scope, own in entries.items():
+        yield clean(f"{label}{scope}: {'; '.join(describe(own))}")
+
+
 def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[str]:
-    """Return a gate's warnings: incidents that no verdict counted, then at most ``limit`` blind spots.
+    """Return a gate's warnings: its omissions, uncounted incidents, then at most ``limit`` blind spots.
 
     Scenarios with the same blind spot share a line. A last line names what was not analysed, if anything.
     """
     incidents = [
-        clean(f"warning: {incident['trial']}: {incident['text']}") for incident in gate.get("incidents", ())
+        clean(f"warning: {text}{' (waived)' if incident.get('waived') else ''}")
+        for incident in gate.get("incidents", ())
+        if (text := f"{incident['trial']}: {incident['text']}") not in gate["reasons"]
     ]
     spot_lines = _blind_spot_lines(gate.get("blind_spots", ()))
-    warnings = _first_with_overflow(incidents, MAX_INCIDENTS, "more incident")
+    warnings = omissions(gate) + _first_with_overflow(incidents, MAX_INCIDENTS, "more incident")
     warnings += _first_with_overflow(spot_lines, limit or len(spot_lines), "more blind spot")
     if not_analysed := gate.get("not_analysed"):
         warnings.append(clean(f"blind spots were not analysed in {names(not_analysed, 3)}"))

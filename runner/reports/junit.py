@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 from xml.etree import ElementTree as ET
 
-from runner.reports.gate import rules
+from runner.reports.gate import omissions, rules
 
 _FORBIDDEN = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 
@@ -86,7 +86,7 @@ def _decision_suite(gate: Mapping[str, Any]) -> ET.Element:
     case = _case("answer", decision, outcome_tag, message="; ".join(map(str, gate["reasons"])))
     suite.append(case)
     rule_lines = [f"{rule}: {status}: {evidence}" for rule, status, evidence in rules(gate)]
-    ET.SubElement(case, "system-out").text = _xml_text("\n".join(rule_lines))
+    ET.SubElement(case, "system-out").text = _xml_text("\n".join([*rule_lines, *omissions(gate)]))
     if outcome_tag:
         suite.set("failures" if outcome_tag == "failure" else "errors", "1")
     return suite

@@ -107,7 +107,9 @@ def to_json(results: Sequence[Result]) -> dict[str, Any]:
         "blind_spots": blind_spots(results),
         "not_analysed": [
             *dict.fromkeys(
-                result.trial.series for result in _held_with_faults(results) if result.blind_spots is None
+                result.trial.series
+                for result in _held_with_faults(results)
+                if result.blind_spots is None and not result.has_standard_checks
             )
         ],
         "incidents": [

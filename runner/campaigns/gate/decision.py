@@ -6,11 +6,11 @@ A failed rule gives *do not launch*. *Launch* needs every applicable rule to pas
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Literal
 
-from runner.campaigns.gate import coverage, rules
+from runner.campaigns.gate import coverage, damage, rules
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Baseline, Gate, Result
@@ -29,6 +29,8 @@ class Decision:
     rules: tuple[Rule, ...] = ()
     interrupted: tuple[Result, ...] = ()
     """Trials that were stopped with the gate. They are listed, and do not count."""
+    left_out: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """The optional scenarios that the network or a host cannot support, each with the reason."""
 
     @property
     def invalid(self) -> str:
@@ -47,17 +49,24 @@ def decide(
     """Evaluate every rule, and return the gate's decision.
 
     ``baseline`` has the earlier recovery times for the ``slower`` rule. ``problems`` describe started trials
-    that are not accounted for. The ``interrupted`` trials count only for the ``never`` rules, and for failed
-    containers and unreadable journals.
+    that are not accounted for. The ``interrupted`` trials count only for the ``never`` rules, and for
+    damage, failed containers and unreadable journals.
     """
+    refused = _refused_by_hosts(gate, results, interrupted)
+    results = [result for result in results if result.trial.series not in refused]
     by_series = defaultdict[str, list[Result]](list)
     for result in results:
         by_series[result.trial.series].append(result)
-    tallies = tuple(tally(gate, series, by_series[series.name], baseline) for series in gate.series)
+    kept = (series for series in gate.series if series.name not in refused)
+    tallies = tuple(tally(gate, series, by_series[series.name], baseline) for series in kept)
     # The gate's allowance of inconclusive trials does not excuse a failed container or an unreadable journal.
     # These two rules are listed only if they found one.
     inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
     checked_rules = [rule for rule in inexcusable if rule.gaps]
+    if gate.format > 1:
+        checked_rules.append(damage.no_damage([*results, *interrupted]))
+        if (liveness := damage.liveness(results)).gaps:
+            checked_rules.append(liveness)
     checked_rules.append(rules.inconclusive(gate, results))
     for name in gate.rules.never:
         checked_rules.append(rules.never(name, tallies, [*results, *interrupted]))
@@ -80,7 +89,16 @@ def decide(
         is_settled=answer != "cannot tell",
         rules=tuple(checked_rules),
         interrupted=tuple(interrupted),
+        left_out={**gate.left_out, **refused},
     )
+
+
+def _refused_by_hosts(gate: Gate, results: Sequence[Result], interrupted: Sequence[Result]) -> dict[str, str]:
+    """Return the optional series that a host lacks a capability for, unless one of their trials has run."""
+    optional = {series.name for series in gate.series if series.optional}
+    optional -= {result.trial.series for result in results if not result.unsupported}
+    optional -= {result.trial.series for result in interrupted if result.began}
+    return {result.trial.series: result.unsupported for result in results if result.trial.series in optional}
 
 
 def _conclude(

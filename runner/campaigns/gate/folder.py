@@ -14,7 +14,7 @@ from typing import Any
 
 from runner.campaigns import trial_records
 from runner.campaigns import trial_results as records
-from runner.campaigns.gate import coverage
+from runner.campaigns.gate import coverage, damage
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.tally import Tally
 from runner.campaigns.model import Gate, Result, Rules, Series
@@ -90,6 +90,8 @@ def definition(gate: Gate) -> dict[str, Any]:
     return {
         "schema": SCHEMA,
         "gate": gate.name,
+        **({"format": gate.format} if gate.format > 1 else {}),
+        **_left_out_to_json(gate.left_out),
         "file": gate.file,
         "network": gate.network,
         "baseline": gate.baseline,
@@ -99,6 +101,11 @@ def definition(gate: Gate) -> dict[str, Any]:
         "undisturbed": gate.undisturbed,
         "series": [{**_series_to_json(series), "shares": series.network_key} for series in gate.series],
     }
+
+
+def _left_out_to_json(reasons: Mapping[str, str]) -> dict[str, Any]:
+    entries = [{"scenario": name, "reason": reason} for name, reason in reasons.items()]
+    return {"left_out": entries} if entries else {}
 
 
 def gate_of(data: Mapping[str, Any]) -> Gate:
@@ -113,6 +120,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
             ignores=tuple(entry.get("ignores", ())),
             partial=tuple(entry.get("partial", ())),
             has_faults=bool(entry.get("has_faults", True)),
+            optional=bool(entry.get("optional")),
         )
         for entry in data["series"]
     )
@@ -126,6 +134,8 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
         file=str(data["file"]),
         sha256=str(data["sha256"]),
         params=dict(data.get("parameters", {})),
+        format=int(data.get("format", 1)),
+        left_out={str(entry["scenario"]): str(entry["reason"]) for entry in data.get("left_out", ())},
     )
 
 
@@ -141,6 +151,8 @@ def to_json(
         "ended_by": ended_by,
         "invalid": decision.invalid,
         "rules": [{"rule": r.name, "status": r.status, "evidence": r.evidence} for r in decision.rules],
+        **_left_out_to_json(decision.left_out),
+        **damage.to_json(results),
         **coverage.to_json(results),
         "series": [_tally_to_json(tally) for tally in decision.tallies],
         "trials": [records.to_json(r) for r in results],
@@ -189,6 +201,7 @@ def _series_to_json(series: Series) -> dict[str, Any]:
         "ignores": list(series.ignores),
         "partial": list(series.partial),
         "has_faults": series.has_faults,
+        **({"optional": True} if series.optional else {}),
     }
 
 

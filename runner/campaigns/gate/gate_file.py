@@ -23,6 +23,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 import runner.predicates.predicate
 from faults.fields import NUMBER, Duration, DurationField, NamesField, Values, as_list, format_value, problem
 from runner.campaigns import network_reset
+from runner.campaigns.gate import network_support
 from runner.campaigns.gate.never_rule import checked_predicates, windowed_predicates
 from runner.campaigns.gate.warnings import warnings
 from runner.campaigns.model import Gate, Reset, Rules, Series
@@ -37,7 +38,7 @@ from runner.scenario.overrides import read_file
 from runner.scenario.parameters import format_scalar
 from runner.scenario.problems import Loc, Problem, Report, nearest_or_all, sort_problems, typo_hint_at
 from runner.scenario.pydantic_errors import validate_model
-from runner.scenario.top_level import TITLE
+from runner.scenario.top_level import FORMATS, TITLE
 
 LAST = "last"
 """The ``baseline`` value that selects the latest launched gate of the same name."""
@@ -147,8 +148,15 @@ class SeriesFields(Values):
     set: dict[str, Any] = Field(default_factory=dict)
     """Values for the scenario's parameters, or for paths in its file. ``--param`` overrides a parameter, also
     a swept one."""
-    sweep: bool = False
-    """Whether to run ``times`` trials for each combination of the values in the scenario's ``sweep``."""
+    sweep: bool | Literal["versions"] = False
+    """Whether to run ``times`` trials for each combination of the values in the scenario's ``sweep``. With
+    ``versions``, they run for each of the network's ``versions`` instead: the scenario's first ``upgrade``
+    installs that version, by default on all groups that declare it."""
+    optional: bool = False
+    """Whether to leave the scenario out if the network or a host cannot support it, for example for lack of
+    nodes, a fact or a start command. The decision gives the reason. Any other problem is still an error."""
+    instead: bool = False
+    """Whether the entry only stands in for the one above it, and runs if the network cannot support that."""
     network: str | None = None
     """Network file to use instead of the scenario's own."""
     name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
@@ -194,11 +202,18 @@ class LimitFields(Values):
     """Number of concurrent trials. ``--jobs`` overrides it."""
 
 
+def _parse_format(value: Any) -> Any:
+    if type(value) is not int or value not in FORMATS:
+        raise problem("format", "{v} is not a supported format version: write 1 or 2", v=format_value(value))
+    return value
+
+
 class GateFields(Values):
     """A release gate: scenarios, their trial counts and the pass criteria."""
 
-    seatrial: Literal[1]
-    """Version of the file format."""
+    seatrial: Annotated[Literal[1, 2], BeforeValidator(_parse_format)]
+    """Version of the file format. A gate in format 2 does not launch over damage that any trial recorded,
+    whatever ``pass`` allows, unless it is waived."""
     gate: Annotated[str, Field(pattern=f"^{TITLE}$")]
     """Name of the gate."""
     about: str = ""
@@ -263,7 +278,7 @@ def read_gate(
         if not document.problems:
             report.add(
                 (),
-                "a gate file must be a mapping with 'seatrial: 1', 'gate: NAME', 'scenarios: …', 'pass: …'",
+                "a gate file must be a mapping with 'seatrial: 2', 'gate: NAME', 'scenarios: …', 'pass: …'",
             )
         return LoadedGate(None, report.found)
     report_null_values(document.data, (), report)
@@ -277,13 +292,18 @@ def read_gate(
     series = reader.series()
     if not report.found:  # a scenario that failed to load may have declared them
         _check_params(params, reader.declared, report)
+    if not (series or report.found):
+        reasons = "; ".join(f"{name}: {reason}" for name, reason in reader.left_out.items())
+        report.add(("scenarios",), f"the network supports none of the scenarios ({reasons})", key=True)
     notes = tuple(dict.fromkeys(report.notes))
     _check_never(fields.rules.never, reader.scenarios, report)
     _check_covers(fields.rules.covers, report)
     if report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)), notes=notes)
 
-    gate = replace(_build_gate(path, raw, fields, series, network_path), params=params)
+    gate = replace(
+        _build_gate(path, raw, fields, series, network_path), params=params, left_out=reader.left_out
+    )
     gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
     return LoadedGate(
         gate,
@@ -307,6 +327,7 @@ def _build_gate(
         name=fields.gate,
         series=tuple(series),
         rules=Rules(rules.held, rules.never, rules.inconclusive, rules.slower, rules.covers),
+        format=fields.seatrial,
         about=fields.about,
         undisturbed=fields.undisturbed,
         brief=fields.brief,
@@ -350,35 +371,40 @@ class _Reader:
     _allow_exec: bool
     scenarios: dict[str, Scenario] = field(default_factory=dict)
     declared: list[str] = field(default_factory=list)
-    """The parameters of all scenarios."""
+    """The parameters of all scenarios, and those that their network files use."""
+    left_out: dict[str, str] = field(default_factory=dict)
 
     def series(self) -> list[Series]:
         """Return all series, with sweeps expanded in the order of their values."""
         expanded: list[Series] = []
-        total = 0
+        total, is_covered = 0, False
         for index, item in enumerate(self._fields.scenarios):
             loc: Loc = ("scenarios", index)
-            loaded_series = self._load_series(item, loc)
-            if loaded_series is None:
+            if item.instead and not (index and self._fields.scenarios[index - 1].optional):
+                self._report.add((*loc, "instead"), "'instead' needs an entry with 'optional: true' above it")
+            if item.instead and is_covered:
                 continue
-            scenario, plain_series = loaded_series
-            if item.sweep and not scenario.sweep:
-                self._report.add(
-                    (*loc, "sweep"),
-                    f"{item.file} has no 'sweep' section; add one, such as sweep: {{lasting: [10s, 30s]}}",
-                )
-            sweep = {name: values for name, values in scenario.sweep.items() if name not in self._params}
-            combinations = math.prod(map(len, sweep.values())) if item.sweep else 1
-            # Each combination runs ``times`` trials, and ``undisturbed`` control trials without faults.
-            total += combinations * (item.times + self._fields.undisturbed)
-            if total > MAX_GATE_TRIALS:
-                self._report.add(
-                    ("scenarios",),
-                    f"the gate has more than {MAX_GATE_TRIALS} trials: lower 'times' or the sweep",
-                )
-                break
-            entry_series = expand_sweep(plain_series, sweep) if item.sweep else [plain_series]
-            expanded += self._register_series(entry_series, scenario, loc)
+            loaded = self._load_entry(item, loc)
+            is_covered = bool(loaded)
+            for scenario, plain_series in loaded:
+                if item.sweep is True and not scenario.sweep:
+                    self._report.add(
+                        (*loc, "sweep"),
+                        f"{item.file} has no 'sweep' section; add one, such as "
+                        "sweep: {lasting: [10s, 30s]}",
+                    )
+                swept = scenario.sweep if item.sweep is True else {}
+                sweep = {name: values for name, values in swept.items() if name not in self._params}
+                # Each combination runs ``times`` trials, and ``undisturbed`` control trials without faults.
+                total += math.prod(map(len, sweep.values())) * (item.times + self._fields.undisturbed)
+                if total > MAX_GATE_TRIALS:
+                    self._report.add(
+                        ("scenarios",),
+                        f"the gate has more than {MAX_GATE_TRIALS} trials: lower 'times' or the sweep",
+                    )
+                    return expanded
+                entry_series = expand_sweep(plain_series, sweep) if sweep else [plain_series]
+                expanded += self._register_series(entry_series, scenario, loc)
         return expanded
 
     def _register_series(self, entry_series: Sequence[Series], scenario: Scenario, loc: Loc) -> list[Series]:
@@ -396,57 +422,96 @@ class _Reader:
             registered.append(series)
         return registered
 
-    def _load_series(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
-        """Return the scenario and series of a ``scenarios`` entry, or report its errors and return None."""
-        file = _absolute_path(self._folder, item.file)
-        raw_scenario = _raw_scenario(file)
-        network_path = self._network_path(item, raw_scenario)
+    def _load_entry(self, item: SeriesFields, loc: Loc) -> list[tuple[Scenario, Series]]:
+        """Return the valid series of a ``scenarios`` entry that are not left out."""
+        raw = _raw_scenario(_absolute_path(self._folder, item.file))
+        series = self._unloaded_series(item, raw, loc)
+        variants = self._each_version(series, raw, loc) if item.sweep == "versions" else [series]
+        return [pair for one in variants if (pair := self._load_series(one, raw, item, loc))]
+
+    def _unloaded_series(self, item: SeriesFields, raw: Mapping[str, Any], loc: Loc) -> Series:
+        network_path = self._network_path(item, raw)
         overrides = {
             name: self._format_argument(value, (*loc, "set", name)) for name, value in item.set.items()
         }
-        declared_parameters = raw_scenario.get("parameters")
-        declared_parameters = declared_parameters if isinstance(declared_parameters, dict) else {}
-        given = {name: value for name, value in self._params.items() if name in declared_parameters}
-        self.declared += [name for name in declared_parameters if name not in self.declared]
-        # An override of a declared parameter acts like ``--param``, and any other like ``--set``.
-        params = {name: value for name, value in (overrides | given).items() if name in declared_parameters}
-        sets = {name: value for name, value in overrides.items() if name not in declared_parameters}
+        values = overrides | dict(self._params)
+        declared = [*raw["parameters"]] if isinstance(raw.get("parameters"), dict) else []
+        declared += network_support.network_parameters(raw, network_path, list(values))
+        self.declared += [name for name in dict.fromkeys(declared) if name not in self.declared]
+        return Series(
+            name=item.name or str(raw.get("name") or Path(item.file).name.split(".")[0]),
+            file=_absolute_path(self._folder, item.file),
+            times=item.times,
+            network=network_path,
+            # An override of a declared parameter acts like ``--param``, and any other like ``--set``.
+            params={name: value for name, value in values.items() if name in declared},
+            sets={name: value for name, value in overrides.items() if name not in declared},
+            optional=item.optional,
+        )
+
+    def _each_version(self, series: Series, raw: Mapping[str, Any], loc: Loc) -> list[Series]:
+        """Return a series for each declared version, or the given one if loading it will report a problem."""
+        steps = raw["timeline"] if isinstance(raw.get("timeline"), list) else []
+        upgrades = [
+            (f"timeline.{index}.upgrade", step["upgrade"])
+            for index, step in enumerate(steps)
+            if isinstance(step, dict) and isinstance(step.get("upgrade"), dict)
+        ]
+        if raw and not upgrades:
+            self._report.add((*loc, "sweep"), f"'{series.name}' has no 'upgrade' step to install a version")
+        network = network_support.network_of(series, raw, self._survey) if upgrades else None
+        variants = []
+        for version, groups in network_support.versions_of(network).items() if network else ():
+            path, upgrade = upgrades[0]
+            sets = {f"{path}.of": json.dumps(groups)} if "of" not in upgrade else {}
+            sets |= {**series.sets, f"{path}.to": json.dumps(version)}
+            variants.append(replace(series, sets=sets, values={"version": version}))
+        return variants or [series]
+
+    def _load_series(
+        self, series: Series, raw: Mapping[str, Any], item: SeriesFields, loc: Loc
+    ) -> tuple[Scenario, Series] | None:
+        """Complete a series from its scenario. Return None if it is left out, or has reported errors."""
+        file, network = series.file, series.network or None
         loaded = load(
             Path(file),
-            params=params,
-            sets=[f"{name}={value}" for name, value in sets.items()],
-            network=network_path or None,
+            params=series.params,
+            sets=[f"{name}={value}" for name, value in series.sets.items()],
+            network=network,
             file=file,
             survey=self._survey,
             allow_exec=self._allow_exec,
         )
         self._report.notes += loaded.notes
-        if loaded.problems and overrides:
+        scenario = loaded.scenario
+        title = item.name or (scenario.name if scenario else series.name)
+        name = " ".join([title, *(f"{key}={value}" for key, value in series.values.items())])
+        if series.optional and (
+            reason := network_support.why_unsupported(
+                series, raw, loaded, self._survey, allow_exec=self._allow_exec
+            )
+        ):
+            is_unversioned = item.sweep == "versions" and not series.values
+            self.left_out[name] = "no running group declares 'versions'" if is_unversioned else reason
+            return None
+        if loaded.problems and item.set:
             # If the scenario loads without the entry's overrides, then they are the cause.
-            without_overrides = load(Path(file), params=given, network=network_path or None, file=file)
-            if without_overrides.scenario:
+            given = {key: value for key, value in self._params.items() if key in series.params}
+            if load(Path(file), params=given, network=network, file=file).scenario:
                 self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
                 return None
         self._report_scenario_problems(loaded.problems, loc)
-        if loaded.scenario is None:
+        if scenario is None:
             return None
-        scenario = loaded.scenario
-        # Of the predicates that no trial may violate, the series records those that its scenario does not
-        # check (``ignores``), and those that it checks during only part of a trial (``partial``).
-        never_violated = self._fields.rules.never
-        series = Series(
-            name=item.name or scenario.name,
-            file=file,
-            times=item.times,
-            network=network_path,
-            params=params,
-            sets=sets,
+        never = self._fields.rules.never
+        return scenario, replace(
+            series,
+            name=name,
             shares=shared_network(scenario.network),
-            ignores=tuple(name for name in never_violated if name not in checked_predicates(scenario)),
-            partial=tuple(name for name in never_violated if name in windowed_predicates(scenario)),
+            ignores=tuple(one for one in never if one not in checked_predicates(scenario)),
+            partial=tuple(one for one in never if one in windowed_predicates(scenario)),
             has_faults=bool(scenario.timeline),
         )
-        return scenario, series
 
     def _network_path(self, item: SeriesFields, raw_scenario: Mapping[str, Any]) -> str:
         """Return the path of the network file for a ``scenarios`` entry, or "" if it uses none.

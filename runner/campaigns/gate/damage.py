@@ -1,0 +1,86 @@
+"""The rules of every gate in format 2, and the lists of what its trials left unchecked. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import asdict
+from typing import Any
+
+from runner.campaigns.gate.rules import Rule
+from runner.campaigns.gate.tally import short_list
+from runner.campaigns.model import Result
+from runner.judge.unchecked_damage import KINDS
+from runner.records.blind_spots import Incident
+from runner.records.standard_checks import AppliedWaiver, NotChecked
+from runner.records.verdict import Verdict
+from runner.reports.formatting import count
+
+DAMAGE, LIVENESS = "no damage", "liveness"
+
+
+def damage_in(verdict: Verdict) -> tuple[Incident, ...]:
+    """Return the first instance of each kind of damage in a run that no waiver covers."""
+    found: dict[str, Incident] = {}
+    for incident in (*(one for one in verdict.incidents if one.is_damage), *_violations(verdict)):
+        found.setdefault(incident.kind, incident)
+    return tuple(found.values())
+
+
+def _violations(verdict: Verdict) -> Iterator[Incident]:
+    for result in (one for one in verdict.expectations if one.verdict == "violated"):
+        for check in (cause.condition for cause in result.causes):
+            if check in KINDS and (result.standard or not _is_waived(check, verdict)):
+                yield Incident(KINDS[check], result.failed_s or 0.0, (), f"{result.name}: {result.reason}")
+
+
+def _is_waived(check: str, verdict: Verdict) -> bool:
+    return any(one.check == check and not (one.steps or one.nodes or one.fact) for one in verdict.waivers)
+
+
+def is_idle(verdict: Verdict) -> bool:
+    """Return whether a run examined no liveness: its chain stood still, and no workload had to be served."""
+    has_workload = bool(verdict.workload) and not _is_waived("serves", verdict)
+    return not has_workload and any(one.cause == "idle" for one in verdict.not_checked)
+
+
+def no_damage(results: Sequence[Result]) -> Rule:
+    """Check that no trial recorded damage, whatever its verdict. ``results`` include the interrupted ones."""
+    rule = Rule(DAMAGE)
+    for result in results:
+        rule.failures += [f"{result.trial}: {incident.text}" for incident in result.damage]
+        early = [one.text for one in result.incidents if one.kind == "crash" and not one.waived]
+        if result.crashed_at_start or (early and not result.counts):
+            rule.gaps.append(f"{result.trial}: a node crashed at start-up: {[*early, *result.reasons][0]}")
+        elif early and not result.damage:
+            rule.caveats.append(f"{result.trial}: {early[0]}")
+    if results:
+        rule.support.append(f"none recorded in {count(len(results), 'trial')}")
+    return rule
+
+
+def liveness(results: Iterable[Result]) -> Rule:
+    """Report the series that held without showing that the network does any work."""
+    idle = list(dict.fromkeys(result.trial.series for result in results if result.held and result.is_idle))
+    text = "the chain did not grow, and no workload was checked; add a workload, or waive 'progress'"
+    return Rule(LIVENESS, gaps=[f"{short_list(idle)}: {text}"] if idle else [])
+
+
+def to_json(results: Sequence[Result]) -> dict[str, Any]:
+    """Return each distinct waiver and unchecked item once, with the series that have it."""
+    return {
+        "waivers": _merged((one, result) for result in results for one in result.waivers),
+        "not_checked": _merged(
+            (one, result) for result in results if result.counts for one in result.not_checked
+        ),
+    }
+
+
+def _merged(entries: Iterable[tuple[AppliedWaiver | NotChecked, Result]]) -> list[dict[str, Any]]:
+    series: dict[AppliedWaiver | NotChecked, dict[str, None]] = {}
+    for entry, result in entries:
+        series.setdefault(entry, {})[result.trial.series] = None
+    return [
+        {key: list(value) if isinstance(value, tuple) else value for key, value in asdict(entry).items()}
+        | {"scenarios": list(names)}
+        for entry, names in series.items()
+    ]

@@ -1,0 +1,94 @@
+"""Tells a scenario that its network cannot support from one that is broken."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from runner.campaigns.model import Series
+from runner.networks.drivers import nodes_of
+from runner.plan.model import PlanError
+from runner.plan.planner import make
+from runner.scenario import overrides, yaml_parser
+from runner.scenario.loader import Discovery, Loaded, load
+from runner.scenario.model import Network, Scenario
+
+_HINT = re.compile(r"(; did you mean | \(available: ).*")
+
+
+def network_parameters(raw: Mapping[str, Any], network_path: str, names: Sequence[str]) -> list[str]:
+    """Return those of ``names`` that the network file uses, and that the scenario need not declare."""
+    if not (network_path and names):
+        return []
+    document = yaml_parser.of_data({key: raw[key] for key in ("seatrial", "workload") if key in raw}, "")
+    assembly = overrides.assemble(document, file="", folder=Path(), sets=(), network=network_path)
+    return [name for name in names if overrides.is_network_parameter(assembly, name)]
+
+
+def network_of(series: Series, raw: Mapping[str, Any], survey: Discovery | None) -> Network | None:
+    """Load a series' network without its timeline; None if the network is invalid."""
+    kept = ("seatrial", "parameters", "network", "workload")
+    sets = [f"{path}={value}" for path, value in series.sets.items() if path.split(".")[0] in kept]
+    scenario = load(
+        {key: raw[key] for key in kept if key in raw},
+        sets=[*sets, "timeline=[]"],  # with an override, unused parameters are no error
+        params=series.params,
+        network=series.network or None,
+        file=series.file,
+        survey=survey,
+    ).scenario
+    return scenario.network if scenario else None
+
+
+def versions_of(network: Network) -> dict[str, list[str]]:
+    """Return each version that running nodes can be upgraded to, with the groups that declare it."""
+    groups: dict[str, list[str]] = {}
+    for group in (group for group in network.groups if not group.waits):
+        for version in group.versions:
+            groups.setdefault(version, []).append(group.name)
+    return groups
+
+
+def is_valid_without_network(series: Series, *, allow_exec: bool) -> bool:
+    """Return whether a scenario has no problem of its own.
+
+    Without a valid network, the loader skips exactly the checks that depend on one.
+    """
+    sets = [f"{path}={value}" for path, value in series.sets.items() if not path.startswith("network")]
+    loaded = load(Path(series.file), sets=[*sets, "network={}"], params=series.params, allow_exec=allow_exec)
+    return all(one.file == "--set network" or one.file.startswith("--param") for one in loaded.problems)
+
+
+def why_unsupported(
+    series: Series, raw: Mapping[str, Any], loaded: Loaded, survey: Discovery | None, *, allow_exec: bool
+) -> str:
+    """Return why the network cannot run a series; empty if it can, or if either file is at fault."""
+    if loaded.scenario:
+        return _driver_limit(loaded.scenario)
+    if network_of(series, raw, survey) and is_valid_without_network(series, allow_exec=allow_exec):
+        return _HINT.sub("", loaded.problems[0].message)
+    return ""
+
+
+def _driver_limit(scenario: Scenario) -> str:
+    if not scenario.network.surveyed:
+        return ""
+    nodes, seed = nodes_of(scenario.network), scenario.seed or 0
+    try:
+        plan = make(scenario, nodes, seed)
+    except PlanError as error:
+        local = replace(scenario, network=replace(scenario.network, driver="local"))
+        try:
+            make(local, tuple(replace(node, comes_back=True) for node in nodes), seed)
+        except PlanError:
+            return ""
+        return error.problems[0].text
+    # The planner trusts the author of a 'restart' that a supervisor exists, but this one may not know.
+    restarted = {
+        node for one in plan.occurrences if "restarted" in one.fault.claims() for node in one.chosen.targets
+    }
+    lost = [node.name for node in nodes if not node.comes_back and node.name in restarted]
+    return f"nothing is known to start {lost[0]} again: set 'run' in its group" if lost else ""

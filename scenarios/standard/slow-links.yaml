@@ -1,0 +1,6 @@
+seatrial: 2
+name: slow-links
+about: Delay and drop packets on every link.
+network: network.yaml
+timeline:
+  - {for: 0.5 deadlines, link: {delay: 50ms, jitter: 10ms, loss: 2%}, name: slow}
