@@ -25,6 +25,7 @@ from runner.networks.docker.config import ContainerFind
 from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import Host
 from runner.networks.kubernetes.config import PodFind
+from runner.networks.protocol import Waiver
 from runner.networks.regions import region_sets
 from runner.networks.tls import TlsFields
 from runner.networks.topology import Topology
@@ -104,6 +105,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "terraform": TerraformState,
     "udp": UdpPeering,
     "versions": Version,
+    "waive": Waiver,
     "workload": WorkloadFields,
     # Mappings that occur only inside another section.
     "container find": ContainerFind,

@@ -9,7 +9,8 @@ from collections.abc import Mapping
 
 VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "duration": (
-        "A number with a unit: ms, s, m, h, or a protocol time unit defined in ``network.units``.",
+        "A number with a unit: ms, s, m, h, or a protocol time unit defined in ``network.units``. Format 2 "
+        "also has the unit ``deadline`` (see ``recovery``).",
         ("500ms", "10s", "2m", "1h", "2 layers", "1 epoch"),
     ),
     "moment": (
@@ -181,8 +182,9 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         ),
     ),
     "timeline": (
-        "The list of steps, in any order; each step injects one fault. See ``step`` and ``moment``.",
-        ("timeline: [{at: 10s, for: 20s, partition: halves, name: split}]",),
+        "The list of steps; each step injects one fault. In format 2, a step without ``at`` and ``when`` "
+        "begins when the network has recovered from the steps above it. See ``step`` and ``moment``.",
+        ("timeline: [{for: 20s, partition: halves}, {for: 10s, kill: {pick: f}}]",),
     ),
     "seed": (
         "The random seed; the same seed selects the same targets. Without it, each run and plan uses a "
@@ -211,8 +213,26 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     ),
     "steady state": (
         "The healthy state that the network must reach before any fault is injected. The timeline starts "
-        "(t = 0) once every ``before: faults`` expectation has held for its ``hold`` period.",
-        ("{before: faults, that: [connected, {agree: head}], within: 60s, hold: 3s}",),
+        "(t = 0) once the standard checks and every ``before: faults`` expectation have held for their "
+        "``hold`` period.",
+        ("{before: faults, that: height >= 100, within: 60s, hold: 3s}",),
+    ),
+    "standard checks": (
+        "The checks that a scenario in format 2 applies without any ``expect``. Each applies if the network "
+        "provides its facts, workload or quorum; otherwise the verdict lists it as not checked.\n\nBefore "
+        "the faults and after each fault: ``up``, ``connected``, ``agree``, ``progress`` and ``serves``. "
+        "At all times: ``no_crash``, ``no_conflict``, ``never_back``, ``nothing_lost``, ``nothing_twice``, "
+        "``no_stale_read``, ``linearizable`` and ``available``. Once for each version: ``graceful_stop``."
+        "\n\n``seatrial plan`` lists the checks of a scenario. See also ``recovery`` and ``waive``.",
+        ("seatrial: 2",),
+    ),
+    "recovery": (
+        "The deadline by which the network must meet the standard checks again after a fault. Set it in the "
+        "network, or in the scenario, which takes precedence.\n\nThe default is the longest of: the "
+        "preset's deadline, or else 90 s; six times the longest normal pause between blocks; and an explicit "
+        "``ready.within``. A healthy trial continues once the checks have held for about 5 s. The duration "
+        "unit ``deadline`` has the deadline's length.",
+        ("recovery: 45s", "recovery: 4 epochs", "for: 0.5 deadlines"),
     ),
     "leak": (
         "The delay between the command to inject a fault and its full effect, or the time for which a "

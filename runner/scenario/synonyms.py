@@ -17,12 +17,15 @@ _TERMS = {
     "partition": ("network partition", "split brain", "netsplit"),
     "pause": ("sigstop", "hang", "suspend"),
     "progress": ("liveness",),
+    "recovery": ("deadline", "recovery deadline"),
     "reset": ("connection reset", "tcp reset"),
     "restart": ("reboot",),
     "serves": ("availability",),
+    "standard checks": ("standard", "standard check", "standard checks", "format", "not checked"),
     "starve": ("oom", "stress", "disk full", "cgroup"),
     "stop": ("graceful stop", "graceful shutdown", "stop timeout", "grace period"),
     "timeline": ("nemesis", "fault schedule"),
+    "waive": ("waiver", "waivers"),
 }
 SYNONYMS = {term: topic for topic, terms in _TERMS.items() for term in terms}
 
