@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: gossip
 about: Flood messages through a small-world network while every link loses packets.
 parameters: {loss: 20%}
@@ -11,4 +11,3 @@ timeline:
   - {at: 1s, for: 4s, link: {loss: $loss}, name: lossy}
 expect:
   - {after: lossy, within: 3s, hold: 1s, that: {propagates: {match: 'message (\S+)', latency: 1s}}}
-  - {always: no_crash}

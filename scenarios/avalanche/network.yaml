@@ -24,3 +24,4 @@ observe:
   - {use: evm, http: /ext/bc/C/rpc, ports: {http: 9650}}
   - {rpc: info.getNodeID, http: /ext/info, every: 5s, id: nodeID}
   - {rpc: info.peers, http: /ext/info, every: 1s, facts: {peers: numPeers}, graphs: {peers: "peers[].nodeID"}}
+workload: {send: {use: evm, http: /ext/bc/C/rpc, ports: {http: 9650}, key: {file: funder.key}}, rate: 5/s}

@@ -12,6 +12,7 @@ nodes:
   count: 4
   run: [cometbft, node, --home, $data, --proxy_app, kvstore]
   ready: {port: 26657}
+workload: {send: cometbft, rate: 10/s, timeout: 15s}
 # Changes of the validator set, which need --allow-exec. A removed validator continues as a full node.
 operations:
   remove-validator: {command: [python3, ./power.py, $data, 0], timeout: 60s, stake: 0, undo: add-validator}

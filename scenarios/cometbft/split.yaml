@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: cometbft-split
 about: Partition four validators into halves. Use 'seatrial sweep' to measure how recovery time depends on the duration of the partition.
 network: network.yaml
@@ -6,10 +6,3 @@ parameters: {lasting: 8s}
 sweep: {lasting: [4s, 8s, 16s, 32s]}
 timeline:
   - {at: 2s, for: $lasting, partition: halves, name: split}
-define:
-  healthy: [connected, synced, {agree: head}, {progress: finalized}]
-expect:
-  - {before: faults, that: healthy}
-  - {after: split, within: 60s, that: healthy}
-  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
-# Intended blind spot: a lost write, because there is no workload (see load.yaml).

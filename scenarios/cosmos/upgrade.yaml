@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: cosmos-upgrade
 about: Vote for an upgrade, and replace each validator's program when it halts at the upgrade height. The chain must migrate and continue.
 parameters: {old: chaind-0.50, new: chaind-0.53, plan: next, halt: 30}
@@ -37,7 +37,5 @@ timeline:
 define:
   as_before: [memory <= 200% of before, open_files <= 150% of before]
 expect:
-  - {before: faults, that: [connected, {agree: head}, {progress: height}]}
-  - {after: upgrade, within: 30s, that: [connected, {agree: head}, {progress: finalized}, prefix_intact, as_before]}
-  - {always: [no_crash, {no_conflict: finalized}, {no_conflict: state}, {never_back: finalized}]}
-# Intended blind spot: a lost write, because there is no workload.
+  - {after: upgrade, within: 30s, that: [prefix_intact, as_before]}
+  - {always: {no_conflict: state}}

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: churn-in-partition
 about: During a partition, some nodes leave permanently and new nodes join on both sides. The network must converge after the heal.
 network:
@@ -12,8 +12,4 @@ timeline:
   - {at: split + 5s, for: 1s, churn: {of: joiners, join: 2}, name: join}
   - {at: split + 8s, for: 1s, churn: {of: miners, join: 2}, name: replace}
 expect:
-  - {before: faults, that: [{connected: {of: miners}}, {agree: {fact: head, of: miners}}]}
   - {during: split, within: 3s, that: components == 2}
-  - {after: split, within: 15s, hold: 3s, that: [connected, synced, {agree: head}, {progress: finalized}]}
-  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
-# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

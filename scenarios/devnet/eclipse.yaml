@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: eclipse
 about: Eclipse one node for 12 s, so that it reaches only three attackers. Afterwards, at least half of its peers must be honest again.
 network:
@@ -9,8 +9,6 @@ network:
 timeline:
   - {at: 2s, for: 12s, eclipse: {of: n7, peers: attackers}, name: eclipse}
 expect:
-  - {before: faults, that: [connected, degree >= 3]}
+  - {before: faults, that: degree >= 3}
   - {during: eclipse, within: 8s, that: {eclipsed: {of: n7, peers: attackers}}}
-  - {after: eclipse, within: 15s, hold: 3s, that: [connected, {not: {eclipsed: {of: n7, peers: attackers, above: 50%}}}, {agree: head}, {progress: finalized}]}
-  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
-# Intended blind spot: a lost write, because there is no workload (see payments.yaml).
+  - {after: eclipse, within: 15s, hold: 3s, that: {not: {eclipsed: {of: n7, peers: attackers, above: 50%}}}}

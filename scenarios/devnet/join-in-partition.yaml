@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: join-in-partition
 about: Two new nodes join the minority side of a partition. They must sync after the heal.
 network:
@@ -9,8 +9,3 @@ network:
 timeline:
   - {at: 2s, for: 10s, partition: {sides: {small: [m1, j1, j2], big: rest}}, name: split}
   - {at: split + 2s, start: joiners, name: join}
-expect:
-  - {before: faults, that: [{connected: {of: miners}}, {agree: {fact: head, of: miners}}]}
-  - {after: split, within: 12s, hold: 3s, that: [connected, {is: synced, of: joiners}, {agree: head}, {progress: finalized}]}
-  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
-# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -1,12 +1,7 @@
-seatrial: 1
+seatrial: 2
 name: docker-crash
 about: Keep one container (network.sh up) down for 6 s despite its restart policy, and skew another's clock. The nodes must reconnect and agree on one chain.
 network: network.yaml
 timeline:
   - {at: 2s, for: 6s, kill: {pick: 1}, name: crash}
   - {at: 3s, for: 4s, clock: {but: crash, pick: 1, offset: +200ms}, name: skew}
-expect:
-  - {before: faults, that: [connected, {agree: head}]}
-  - {after: faults, within: 20s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
-  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
-# Intended blind spot: a lost write, because there is no workload.

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: etcd-clock
 about: Skew one member's clock 30 s ahead for 45 s. The cluster must keep accepting writes and log a clock drift warning.
 network: network.yaml
@@ -6,9 +6,6 @@ timeline:
   - {at: 2s, for: 45s, clock: {pick: 1, offset: +30s}, name: ahead}
 # Members measure each other's clocks twice a minute (server/etcdserver/api/rafthttp/probing_status.go).
 expect:
-  - {before: faults, that: [connected, {is: leader, share: exactly 1}, {progress: height}]}
   - {during: ahead, that: [{is: leader, share: exactly 1}, {progress: height}]}
   - {during: ahead, that: {log: {match: clock difference against peer|high clock drift}}}
-  - {after: ahead, within: 10s, hold: 3s, that: [connected, {agree: leader_id}, {agree: {fact: head, lag: 10}}, {progress: height}]}
-  - {always: [no_crash, {no_conflict: head}, {never_back: height}]}
-# Intended blind spot: a lost write, because there is no workload (see load.yaml).
+  - {always: {no_conflict: head}}

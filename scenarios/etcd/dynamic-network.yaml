@@ -17,3 +17,5 @@ operations:
   compact: {command: [python3, ./admin.py, compact, $data, $address], timeout: 30s}
   remove-member: {command: [python3, ./admin.py, remove, $data, $address], timeout: 60s, leaves: true, undo: add-member}
   add-member: {command: [python3, ./admin.py, add, $data, $address], timeout: 60s, stake: 1}
+workload: {send: etcd, rate: 50/s, timeout: 2s}
+waive: {check: never_back, steps: power_loss, reason: a member may report an older revision until it has replayed its log}

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: etcd-election
 about: Crash the leader again and again, and measure how long the other members take to elect a new one.
 parameters: {timeout_ms: 300, crashes: 20}
@@ -28,7 +28,5 @@ timeline:
   - {at: 500ms, for: 2100ms, kill: {where: leader}, name: crash, repeat: {times: $crashes, every: 3107ms, redraw: true}}
 # https://etcd.io/docs/v3.4/op-guide/failures/ ("Leader failure")
 expect:
-  - {before: faults, hold: 1s, that: [up, {is: leader, share: exactly 1}]}
+  - {before: faults, hold: 1s, that: {is: leader, share: exactly 1}}
   - {during: crash, within: 1800ms, that: {is: leader, share: exactly 1}}
-  - {always: no_crash}
-# Intended blind spots: everything but the election, because this is a study of its duration.

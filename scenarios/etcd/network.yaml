@@ -19,3 +19,5 @@ nodes:
   run: [sh, ./member.sh, --name, $name, --data-dir, $data, --listen-client-urls, http://0.0.0.0:2379, --advertise-client-urls, http://$address:2379,
         --listen-peer-urls, http://$address:2380, --initial-advertise-peer-urls, http://$address:2380, --initial-cluster, $cluster, --initial-cluster-state, new]
   ready: {port: 2379}
+workload: {send: etcd, rate: 20/s}
+waive: {check: never_back, steps: power_loss, reason: a member may report an older revision until it has replayed its log}

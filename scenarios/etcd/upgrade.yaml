@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: etcd-upgrade
 about: Upgrade one member at a time while clients write. The cluster must keep serving, lose no write, and end as good as before.
 parameters: {old: etcd-3.5.30, new: etcd-3.6.18}
@@ -35,7 +35,5 @@ define:
   as_before: [memory <= 200% of before, open_files <= 150% of before]
 # https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/
 expect:
-  - {before: faults, that: [connected, {is: leader, share: exactly 1}]}
-  - {after: upgrade, within: 15s, hold: 10s, that: [connected, {is: leader, share: exactly 1}, {agree: cluster_version}, {progress: height}, {serves: {each: true, latency: 1s}}, as_before]}
-  - {always: [{no_crash: {stop_within: 8s}}, {available: {within: 5s, fact: height}}, nothing_lost, no_stale_read, {no_conflict: head}, {never_back: height}]}
-# Intended blind spots: one member that is silent, stuck or disconnected during the upgrade. Only the quorum must work then.
+  - {after: upgrade, within: 15s, hold: 10s, that: [{agree: cluster_version}, {serves: {each: true, latency: 1s}}, as_before]}
+  - {always: [{no_crash: {stop_within: 8s}}, {available: {within: 5s, fact: height}}, {no_conflict: head}]}

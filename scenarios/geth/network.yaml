@@ -3,6 +3,7 @@ driver: local
 needs: {geth: GOBIN=~/.cache/seatrial/programs go install -ldflags=-checklinkname=0 github.com/ethereum/go-ethereum/cmd/geth@v1.13.15}
 observe: geth
 quorum: 1/2
+recovery: 40s
 setup:
   # Delay genesis until the signers are connected; otherwise each would sign a different first block.
   - {run: [date, +%s, --date, 10 seconds], save: begin}

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: cometbft-blocksync
 about: Restart an isolated validator that has a quorum by itself. It must leave block sync and produce blocks.
 parameters: {version: 0.38.9}
@@ -16,10 +16,7 @@ network:
     run: [cometbft-$version, node, --home, $data, --proxy_app, kvstore]
     ready: {port: 26657}
 limits: {lose_quorum: true, hit: 100%}
+recovery: 15s
 timeline:
   - {at: 1s, for: 22s, isolate: v1, name: alone}
   - {at: 2s, restart: v1, name: restarted}
-expect:
-  - {before: faults, that: [synced, {progress: height}]}
-  - {after: restarted, within: 15s, hold: 2s, that: [{is: synced, of: v1}, {progress: {fact: height, of: v1}}]}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: consul-disk-stall
 about: Stall the leader's disk. The two healthy servers must elect another leader.
 parameters: {version: 1.7.3}
@@ -8,8 +8,3 @@ workload:
   rate: 10/s
 timeline:
   - {at: 2s, for: 30s, fsync: {where: leader, stall: true}, name: stall}
-expect:
-  - {before: faults, that: {is: leader, share: exactly 1}}
-  - {during: stall, within: 20s, that: {is: leader, but: stall, share: any}}
-  - {after: stall, within: 20s, hold: 2s, that: [{is: leader, share: exactly 1}, {serves: {latency: 3s, each: true}}]}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -11,3 +11,4 @@ nodes:
         -retry-join=$n1.address, -retry-join=$n2.address, -retry-join=$n3.address, -retry-interval=2s, -dns-port=-1,
         -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=1}', -hcl, 'autopilot{cleanup_dead_servers=false}']
   ready: {port: 8500}
+recovery: 20s

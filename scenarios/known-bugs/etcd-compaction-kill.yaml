@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: etcd-compaction-kill
 about: Kill a member while it compacts a deleted key. Its revision must not decrease.
 parameters: {version: 3.4.23, flag: --experimental-compaction-batch-limit=1}  # the default would need 1000 revisions
@@ -9,7 +9,3 @@ timeline:
   # Each commit syncs twice. The third commit removes the tombstone, and the fourth would record the finished compaction.
   - {at: 4s, for: 5s, crash_point: {of: n3, files: db, nth: 6}, name: crash}
   - {at: 5s, request: {of: n1, http: /v3/kv/compaction, post: {revision: 3}, ports: {client: 2379}, may_fail: true}, name: compact}
-expect:
-  - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: crash, within: 15s, hold: 2s, that: [up, {agree: height}]}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: etcd-early-ack
 about: Cut the power of a single member before it syncs its WAL. Acknowledged writes must survive. Requires root.
 parameters: {version: 3.5.4}
@@ -13,8 +13,3 @@ timeline:
   # A correct member acknowledges nothing while its fsync is stalled.
   - {at: 2s, for: 4s, fsync: {of: n1, files: '*.wal', stall: true}, name: stall}
   - {at: 4s, for: 3s, power_loss: n1, name: outage}
-expect:
-  - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: outage, within: 20s, hold: 1s, that: {is: leader, share: exactly 1}}
-  - {always: nothing_lost}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: etcd-removal-status
 about: Remove a member while a client requests its status. The member must shut down without a panic.
 parameters: {version: 3.7.5}
@@ -21,8 +21,3 @@ network:
 workload: {rate: 300/s, send: {http: /v3/maintenance/status, post: {}, ports: {client: 2379}}}
 timeline:
   - {at: 3s, for: 3s, request: {operation: remove, where: leader}}
-expect:
-  - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: faults, within: 20s, hold: 1s, that: [up, {is: leader, share: exactly 1}]}
-  - {always: no_crash}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

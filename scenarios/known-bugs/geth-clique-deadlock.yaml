@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: geth-clique-deadlock
 about: Partition four signers so that both forks reach the same total difficulty. The chain must resume after the heal.
 network: ../geth/network.yaml
@@ -8,7 +8,3 @@ timeline:
   - {when: height >= 8, within: 60s, for: 10s, partition: {sides: [[g4, g2], [g1, g3]]}, name: split}
   # Without the reset, TCP would deliver the block announcements after the heal.
   - {at: split + 8s, reset: {between: [split.a, split.b]}}
-expect:
-  - {before: faults, that: connected}
-  - {after: split, within: 50s, that: [connected, {agree: head}, {progress: height}]}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: litecoin-settings
 about: Restart a node while its disk is full. It must run again once the disk has space.
 network:
@@ -15,10 +15,7 @@ network:
     restarts: always  # as under systemd
   setup:
     - {run: [litecoin-cli, -regtest, -datadir=$data, generatetodescriptor, 1, raw(51)], of: l1, after: start, within: 30s}
+recovery: 30s
 timeline:
   - {at: 1s, for: 12s, starve: {of: l3, disk: full}, name: full}
   - {at: 3s, restart: l3, name: restarted}
-expect:
-  - {before: faults, that: up}
-  - {after: faults, within: 30s, hold: 2s, that: up}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

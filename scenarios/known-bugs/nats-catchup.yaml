@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: nats-catchup
 about: Isolate the stream leader. Afterwards, its replica must catch up while clients keep publishing.
 parameters: {version: 2.15.1}
@@ -6,7 +6,3 @@ network: nats.yaml
 workload: {send: {program: [python3, ../nats/client.py, $data]}, rate: 90/s}
 timeline:
   - {at: 2s, for: 15s, isolate: {where: leader}, name: alone}
-expect:
-  - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: alone, within: 40s, hold: 1s, that: [{is: leader, share: exactly 1}, {agree: head}]}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

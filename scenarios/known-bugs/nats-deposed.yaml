@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: nats-deposed
 about: Isolate the stream leader. Afterwards, its replica must have every acknowledged message.
 parameters: {version: 2.9.10}
@@ -9,8 +9,3 @@ workload:
   rate: 20/s
 timeline:
   - {at: 2s, for: 12s, isolate: {where: leader}, name: alone}
-expect:
-  - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: faults, within: 40s, hold: 1s, that: [{is: leader, share: exactly 1}, {agree: head}, {serves: {latency: 2s, each: true}}]}
-  - {always: nothing_lost}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -1,17 +1,8 @@
-seatrial: 1
+seatrial: 2
 name: nats-power-loss
 about: Cut the power of all servers, which by default acknowledge messages before fsync. Requires root.
 parameters: {version: 2.15.1}
 network: nats.yaml
 limits: {lose_quorum: true, hit: 100%}
-workload:
-  send: {program: [python3, ../nats/client.py, $data]}
-  find: {program: [python3, ../nats/client.py, $data], value: $number, within: 5s}
-  rate: 20/s
 timeline:
   - {at: 2s, for: 2s, power_loss: nodes, name: outage}
-expect:
-  - {before: faults, that: {is: leader, share: exactly 1}}
-  - {after: faults, within: 40s, hold: 1s, that: [{is: leader, share: exactly 1}, {serves: {latency: 2s, each: true}}]}
-  - {always: nothing_lost}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

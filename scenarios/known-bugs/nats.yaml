@@ -18,3 +18,8 @@ nodes:
   ready: {port: 4222}
 setup:
   - {run: [python3, ../nats/client.py, create], of: s1, after: start, within: 30s}
+workload:
+  send: {program: [python3, ../nats/client.py, $data]}
+  find: {program: [python3, ../nats/client.py, $data], value: $number, within: 5s}
+  rate: 20/s
+recovery: 40s

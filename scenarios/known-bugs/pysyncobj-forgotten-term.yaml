@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: pysyncobj-forgotten-term
 about: Restart two of three members together. They must remember their term, and elect no second leader.
 parameters: {version: 0.3.11}
@@ -18,8 +18,3 @@ limits: {lose_quorum: true}
 timeline:
   - {at: 1s, for: 3s, pause: {where: leader}}  # raises the term above 1
   - {at: 12s, for: 1s, kill: [n1, n2], repeat: {times: 5, every: 10s}}
-expect:
-  - {before: faults, that: [led, {is: leader, share: exactly 1}]}
-  - {after: faults, within: 30s, hold: 8s, that: [led, {is: leader, share: exactly 1}, {progress: height}]}
-  - {always: [nothing_lost, linearizable]}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -7,3 +7,4 @@ nodes:
   lists: {peers: {of: nodes, but: $name, each: '$address:4321'}}
   run: [pysyncobj-$version, ./pysyncobj_node.py, $data, '$address:4321', $peers]
   ready: {port: 8080}
+recovery: 30s

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: zookeeper-snapshot
 about: Cut the power of one server of a new ensemble. It must start again. Requires root.
 parameters: {version: 3.9.6}
@@ -16,10 +16,6 @@ network:
     run: [zookeeper-$version, $data/zoo.cfg]
     ready: {port: 2181}
 workload: {send: {program: [python3, ./zookeeper_client.py]}, rate: 6/s}
+recovery: 30s
 timeline:
   - {at: 1s, for: 2s, power_loss: {where: {not: leader}, pick: 1}, name: outage}
-expect:
-  - {before: faults, that: [serving, {is: leader, share: exactly 1}]}
-  - {after: outage, within: 30s, hold: 2s, that: serving}
-  - {always: no_crash}
-# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

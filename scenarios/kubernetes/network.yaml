@@ -3,6 +3,7 @@ namespace: devnet
 agent: {image: localhost/seatrial:1}
 observe: devnet
 units: {layer: 1s}
+recovery: 30s  # the kubelet delays restarts
 nodes:
   group: validators
   find: {statefulset: validator}

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: libp2p-halves
 about: Partition a gossipsub network over QUIC. The overlay must split and heal, and messages must reach all nodes again.
 parameters: {redial: "true"}   # false: nodes never reconnect, and the scenario is violated
@@ -9,9 +9,6 @@ define:
 timeline:
   - {at: 5s, for: 10s, partition: halves, name: split}
 expect:
-  - {before: faults, that: [connected, {connected: {graph: mesh}}, delivered]}
+  - {before: faults, that: [{connected: {graph: mesh}}, delivered]}
   - {during: split, within: 7s, that: [{not: connected}, {not: {connected: {graph: connections}}}]}
-  - {after: split, within: 15s, hold: 4s, that: [up, connected, degree_recovers, delivered]}
-  - {always: no_crash}
-# Intended blind spots: a halt, a stuck node, a fork, a rollback and a lost write, because gossipsub has no chain and
-# stores no messages. 'delivered' checks its liveness.
+  - {after: split, within: 15s, hold: 4s, that: [degree_recovers, delivered]}

@@ -9,3 +9,4 @@ nodes:
   ports: {quic: 4001, api: 8080}
   run: [gossip-node, -address, $address, -neighbours, $neighbours, -redial=$redial]
   ready: {port: 8080}
+recovery: 15s

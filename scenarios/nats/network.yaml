@@ -19,3 +19,10 @@ nodes:
   ready: {port: 4222}
 setup:
   - {run: [python3, ./client.py, create], of: s1, after: start, within: 30s}
+# The client is a program, so scenarios that use this workload need --allow-exec.
+workload:
+  name: messages
+  send: {program: [python3, ./client.py, $data]}
+  find: {program: [python3, ./client.py, $data], value: $number, counts: true, within: 10s}
+  rate: 20/s
+recovery: 40s

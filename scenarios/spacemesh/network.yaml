@@ -7,3 +7,4 @@ nodes:
   run: [python3, ./player.py, node, $recording, $name, '9094', $run/playing]
   ready: {port: 9094}
 setup: {run: [python3, ./player.py, begin, $run/playing, $layer, $from], after: start}
+waive: {check: connected, reason: the nodes replay recorded responses and have no connections}

@@ -54,7 +54,7 @@ def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
 
 def by_scenario(root: Path = SCENARIOS) -> dict[str, str]:
     """Map each scenario and gate file to the ID prefix of the test that must exist for it."""
-    files = [p.relative_to(root) for p in sorted(root.rglob("*.yaml")) if "seatrial: 1" in p.read_text()]
+    files = [p.relative_to(root) for p in sorted(root.rglob("*.yaml")) if "seatrial: " in p.read_text()]
     return {
         str(file): _BY_FILE.get(str(file))
         or _BY_FOLDER.get(str(file.parent), _DEFAULT).format(folder=file.parent, name=file.stem)

@@ -17,7 +17,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[2]
 SAMPLES = sorted(
     [
-        *(path for path in (ROOT / "scenarios").rglob("*.yaml") if "seatrial: 1" in path.read_text()),
+        *(path for path in (ROOT / "scenarios").rglob("*.yaml") if "seatrial: " in path.read_text()),
         *(ROOT / "tests" / "runner" / "scenario" / "samples").rglob("*.yaml"),
     ]
 )

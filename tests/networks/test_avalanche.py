@@ -29,17 +29,20 @@ def test_the_network_file_has_at_most_30_lines():
 
 
 @pytest.mark.parametrize(
-    ("name", "code", "acknowledged", "lost"), [("synced", 0, 145, 0), ("unsynced", 1, 357, 73)]
+    ("name", "result", "acknowledged", "lost"),
+    [("synced", "held", 145, 0), ("unsynced", "violated", 357, 73)],
 )
 def test_recorded_losses_equal_those_of_an_independent_ledger(
-    name, code, acknowledged, lost, tmp_path, capsys, monkeypatch
+    name, result, acknowledged, lost, tmp_path, capsys, monkeypatch
 ):
     """All five validators of avalanchego 1.13.5 lose power, with Pebble's 'sync' on or off."""
     monkeypatch.setattr("runner.judge.blind_spots.analysis.BUDGET", 0)
     with tarfile.open(Path(__file__).with_name("avalanche_runs.tar.xz")) as archive:
         archive.extractall(tmp_path, filter="data")
     scenario = SCENARIOS / "known-bugs" / "avalanche-power-loss.yaml"
-    with pytest.raises(SystemExit) as ended:
+    with pytest.raises(SystemExit):
         main(["judge", str(tmp_path / name), "--json", "--scenario", str(scenario)])
-    writes = json.loads(capsys.readouterr().out)["workload"]["evm"]
-    assert (ended.value.code, writes["acknowledged"], writes["lost"]) == (code, acknowledged, lost)
+    verdict = json.loads(capsys.readouterr().out)
+    (check,) = (one for one in verdict["expectations"] if one["name"] == "no lost write")
+    writes = verdict["workload"]["evm"]
+    assert (check["verdict"], writes["acknowledged"], writes["lost"]) == (result, acknowledged, lost)

@@ -46,7 +46,7 @@ def test_shipped_operations_scenarios_change_the_voting_power_that_the_nodes_rep
 )
 def test_twins_violate_safety_only_with_more_than_f_duplicated_validators(trial, validators, safety):
     ended = trial(SCENARIOS / "twins.yaml", "--json", "--param", f"validators={validators}").end(180)
-    assert verdicts(ended)["safety"][0] == ended.verdict["verdict"] == safety, str(ended)
+    assert verdicts(ended)["no conflict"][0] == ended.verdict["verdict"] == safety, str(ended)
 
 
 def network(run: str) -> str:

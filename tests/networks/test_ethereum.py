@@ -80,7 +80,7 @@ def test_a_recorded_run_holds_and_its_recovery_times_match_an_independent_poller
 @pytest.mark.timeout(300)
 def test_rollback_is_detected_on_the_same_killed_geth_nodes_as_an_independent_poller_found(tmp_path, capsys):
     scenario = yaml.safe_load((EXAMPLE / "third-offline.yaml").read_text())
-    del scenario["define"]
+    scenario["seatrial"] = 1
     scenario["network"] = str(EXAMPLE / "network.yaml")
     scenario["expect"] = [{"always": {"never_back": "finalized"}}]
     (file := tmp_path / "strict.yaml").write_text(yaml.safe_dump(scenario))

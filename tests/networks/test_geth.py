@@ -24,6 +24,7 @@ pytestmark = [
 ]
 SCENARIOS = ROOT / "scenarios" / "geth"
 BLOCK = re.compile("Imported new chain segment|Successfully sealed new block")
+ON_WRITES = ("no lost write", "no duplicate write")
 WAITS_S = 10.0
 """A chain with a block every 2 s that had none for so long before the end is stuck."""
 SKEW_S = 1800.0
@@ -81,7 +82,10 @@ def test_shipped_scenario_gives_its_documented_verdict(trial, name):
 def test_accepted_transactions_are_included_once_unless_the_chain_is_stuck(trial):
     live = trial(SCENARIOS / "load.yaml", "--json")
     ended = live.end(290)
-    assert ended.code != 0 if stuck(live) else verdicts(ended)["always"][0] == "held", str(ended)
+    found = verdicts(ended)
+    assert ended.code != 0 if stuck(live) else [found[name][0] for name in ON_WRITES] == ["held", "held"], (
+        str(ended)
+    )
 
 
 DEVELOPER = """seatrial: 1

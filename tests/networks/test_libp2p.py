@@ -57,5 +57,5 @@ def test_shipped_scenario_holds_and_observations_match_the_nodes_own_records(tri
 def test_a_network_that_never_reconnects_after_a_partition_violates_the_scenario(trial):
     ended = trial(ROOT / "scenarios/libp2p/halves.yaml", "--param", "redial=false", "--json").end(200)
     assert ended.code == 1, ended
-    (after,) = (one for one in ended.verdict["expectations"] if one["name"] == "after split")
+    (after,) = (one for one in ended.verdict["expectations"] if one["name"] == "full recovery (split)")
     assert "connected" in [cause["condition"] for cause in after["causes"]]

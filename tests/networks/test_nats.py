@@ -35,7 +35,7 @@ def test_run_is_violated_exactly_when_the_stream_replicas_diverge(trial):
     """A deposed leader may keep a message at a position where the other replicas have a different one."""
     live = trial(SCENARIOS / "load.yaml", "--allow-exec", "--json")
     ended = live.end(240)
-    verdict, reason = verdicts(ended)["always"]
+    verdict, reason = verdicts(ended)["no lost write"]
     first, *others = (stored(live, server) for server in ("s1", "s2", "s3"))
     assert len(first) > 100
     if all(one == first for one in others):
@@ -49,23 +49,22 @@ SEND = 'server.ask(f"load.{key}", rest[0], key)'
 
 
 @pytest.mark.parametrize(
-    ("seventieth", "message"),
+    ("seventieth", "check", "message"),
     [
-        (f"{SEND}; {SEND}", "is stored twice"),
-        ('print(key, "ok", flush=True)', "is missing"),
+        (f"{SEND}; {SEND}", "no duplicate write", "is stored twice"),
+        ('print(key, "ok", flush=True)', "no lost write", "is missing"),
     ],
     ids=["twice", "lost"],
 )
-def test_single_duplicated_or_lost_message_is_detected(trial, tmp_path, seventieth, message):
+def test_single_duplicated_or_lost_message_is_detected(trial, tmp_path, seventieth, check, message):
     here = shutil.copytree(SCENARIOS, tmp_path / "nats")
     client = (here / "client.py").read_text()
     assert SEND in client
     other = f'if rest[0] == "70":\n            {seventieth}\n        else:\n            {SEND}'
     (here / "client.py").write_text(client.replace(SEND, other))
-    scenario = (here / "load.yaml").read_text()
-    timeline = "timeline: [{at: 12s, for: 1s, kill: s1}]\nexpect:"
-    (here / "load.yaml").write_text(re.sub(r"(?s)timeline:.*?expect:", timeline, scenario))
-    ended = trial(here / "load.yaml", "--allow-exec", "--json").end(180)
-    verdict, reason = verdicts(ended)["always"]
+    file = here / "crash.yaml"
+    file.write_text("seatrial: 2\nnetwork: network.yaml\ntimeline: [{at: 12s, for: 1s, kill: s1}]\n")
+    ended = trial(file, "--allow-exec", "--json").end(180)
+    verdict, reason = verdicts(ended)[check]
     assert verdict == "violated", str(ended)
     assert re.search(rf"n000000070, acknowledged by s\d at -?[0-9.]+ s, {message}", reason)

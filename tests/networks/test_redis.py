@@ -19,6 +19,6 @@ pytestmark = [
 def test_isolated_primary_loses_acknowledged_writes(trial):
     ended = trial(ROOT / "scenarios/redis/primary.yaml", "--allow-exec", "--json").end(180)
     assert ended.code == 1, str(ended)
-    verdict, reason = verdicts(ended)["always"]
+    verdict, reason = verdicts(ended)["no lost write"]
     assert verdict == "violated"
     assert re.search(r"n[0-9]{9}, acknowledged by r[123] at [0-9.]+ s, is missing at r1, r2, r3", reason)

@@ -72,7 +72,9 @@ def test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery(played, fake_
     found = verdicts(played(fake_recording, layer="1.2s", within="10 layers", **marks))
     assert {name: verdict for name, (verdict, _) in found.items()} == {
         "before faults": "held",
-        "after split": "held",
+        "steady state": "held",
+        "no crash": "held",
+        "full recovery (split)": "held",
         "always": "violated",
         "always 2": "violated",
     }
@@ -85,8 +87,8 @@ def test_recording_of_real_nodes_shows_a_conflict_a_reorg_and_recovery(played):
     found = verdicts(ended)
     assert "conflict in head at height 17: n1, n3" in found["always"][1]
     assert "n1 head replaced 4102479c by 52db6d91 at height 22" in found["always 2"][1]
-    assert found["after split"][0] == "held"
-    after = next(e for e in ended.verdict["expectations"] if e["name"] == "after split")
+    assert found["full recovery (split)"][0] == "held"
+    after = next(e for e in ended.verdict["expectations"] if e["name"] == "full recovery (split)")
     # It took 236 s. On a busy machine the activity marks the partition's end too late, never too early.
     assert after["recovery_s"] * 4 < 245
 

@@ -45,6 +45,12 @@ class CommandResult:
         return f"exit {self.code}\n{self.out}\n{self.err}"
 
 
+def causes(ended: CommandResult) -> list[dict]:
+    """Return the typed causes of all violated checks."""
+    violated = (one for one in ended.verdict["expectations"] if one["verdict"] == "violated")
+    return [cause for one in violated for cause in one.get("causes", ())]
+
+
 class Trial:
     """A running trial: its run directory and its journal so far."""
 

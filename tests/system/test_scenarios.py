@@ -16,13 +16,13 @@ NAMES = [*sorted(p.stem for p in SCENARIOS.glob("*.yaml")), "../halves", "../gos
 @pytest.mark.core("eclipse")
 @pytest.mark.parametrize("name", [pytest.param(n, marks=MARKS.get(n, ())) for n in NAMES])
 def test_bundled_scenario_holds_unmodified(run, name):
-    to_the_end = [] if name in ("first", "halves") else ["--brief"]
-    ended = run(SCENARIOS / f"{name}.yaml", *to_the_end)
+    options = ["--blind-spots"] if name in ("first", "halves") else ["--brief"]
+    ended = run(SCENARIOS / f"{name}.yaml", *options)
     assert ended.code == 0, str(ended)
     assert ended.verdict["verdict"] == "held"
     healed = None if name == "upgrade" else True  # a permanent upgrade stays
     assert all(f["effective"] is True and f["healed"] is healed for f in ended.verdict["faults"])
-    if not to_the_end:
+    if "--blind-spots" in options:
         caught = {claim["defect"] for claim in ended.verdict["would_have_caught"]}
         assert caught >= {"crash", "conflict", "rollback"}  # a host stall can void the other claims
 

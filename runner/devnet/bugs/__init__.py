@@ -25,7 +25,7 @@ _T = TypeVar("_T", bound=type[Core])
 class Bug:
     """A planted bug.
 
-    In the scenario ``caught_by`` it violates ``expectation``, with a reason that contains ``reason_has``.
+    In the scenario ``caught_by``, it violates the check ``expectation``, with ``reason_has`` in the reason.
     """
 
     name: str
@@ -42,7 +42,7 @@ _declared: dict[str, Bug] = {}
 def bug(*, name: str, about: str, caught_by: str, expectation: str, reason_has: str) -> Callable[[_T], _T]:
     """Register the decorated subclass of ``Core`` as a planted bug.
 
-    ``about`` describes the bug. In the scenario ``caught_by``, it must violate the named ``expectation``,
+    ``about`` describes the bug. In the scenario ``caught_by``, it must violate the check ``expectation``,
     with a reason that contains ``reason_has``. Raises ``BadConfig`` for a duplicate name.
     """
 

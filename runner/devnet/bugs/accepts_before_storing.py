@@ -17,7 +17,7 @@ DELAY_S = 2.0
     name="accepts-before-storing",
     about="Transactions are acknowledged at once but persisted 2 s later, so a crash loses the latest.",
     caught_by="scenarios/devnet/payments.yaml",
-    expectation="always: nothing_lost",
+    expectation="nothing_lost",
     reason_has="lost: ",
 )
 class AcceptsBeforeStoring(Core):

@@ -10,8 +10,8 @@ from runner.devnet.frames import Block
     name="accepts-the-future",
     about="A node accepts blocks from future layers (slots), and peers with any clock skew.",
     caught_by="scenarios/devnet/clock-far.yaml",
-    expectation="always: {not: {log: accepted block from the future}}",
-    reason_has="accepted block from the future",
+    expectation="available",
+    reason_has="did not pass its highest value",
 )
 class AcceptsTheFuture(Core):
     """Skips all timestamp checks."""

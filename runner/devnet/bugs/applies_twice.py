@@ -22,7 +22,7 @@ class Forgetful(Ledger):
     name="applies-twice",
     about="Old transactions are applied again after a restart: deduplication covers only ten blocks.",
     caught_by="scenarios/devnet/payments.yaml",
-    expectation="always: nothing_twice",
+    expectation="nothing_twice",
     reason_has="is stored twice",
 )
 class AppliesTwice(Core):

@@ -8,7 +8,7 @@ from runner.devnet.core import Core
     name="backs-off-too-far",
     about="The reconnect backoff is 30 s after one failed attempt, 2 min after the next, and so on.",
     caught_by="scenarios/devnet/halves.yaml",
-    expectation="after split: connected",
+    expectation="connected",
     reason_has="components of",
 )
 class BacksOffTooFar(Core):

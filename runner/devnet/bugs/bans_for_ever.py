@@ -16,8 +16,8 @@ from runner.devnet.peering import PeerLink
     name="bans-for-ever",
     about="A node permanently bans any peer whose connection times out.",
     caught_by="scenarios/devnet/flapping.yaml",
-    expectation="after faults: degree_recovers",
-    reason_has="connections, ",
+    expectation="connected",
+    reason_has="components of",
 )
 class BansForEver(Core):
     """Treats a timeout as misbehaviour."""

@@ -11,7 +11,7 @@ from runner.devnet.core import Core
     name="corrupts-its-state",
     about="A restarted node replays the chain on the wrong initial state, so its state hash diverges.",
     caught_by="scenarios/devnet/rolling.yaml",
-    expectation="after rolling: {agree: state}",
+    expectation="agree",
     reason_has="state differs",
 )
 class CorruptsItsState(Core):

@@ -14,7 +14,7 @@ from runner.devnet.peering import PeerLink
     name="counts-only-the-present",
     about="The two-thirds quorum excludes disconnected nodes, so a partition causes split brain.",
     caught_by="scenarios/devnet/thirds.yaml",
-    expectation="always: {no_conflict: finalized}",
+    expectation="no_conflict",
     reason_has="conflict in finalized",
 )
 class CountsOnlyThePresent(Core):

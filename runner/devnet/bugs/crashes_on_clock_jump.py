@@ -9,7 +9,7 @@ from runner.devnet.events import Now
     name="crashes-on-clock-jump",
     about="A node whose clock jumps by more than ten seconds fails an assertion and crashes.",
     caught_by="scenarios/devnet/clock-far.yaml",
-    expectation="always: no_crash",
+    expectation="no_crash",
     reason_has="exited unexpectedly",
 )
 class CrashesOnClockJump(Core):

@@ -14,7 +14,7 @@ WHILE_S = 4.0
     name="finality-goes-back",
     about="For a few seconds after a restart, a node reports a lower finalized height than before.",
     caught_by="scenarios/devnet/kill-f.yaml",
-    expectation="always: {never_back: finalized}",
+    expectation="never_back",
     reason_has="fell from",
 )
 class FinalityGoesBack(Core):

@@ -8,7 +8,7 @@ from runner.devnet.core import Core
     name="finalizes-without-quorum",
     about="One third of the stake counts as a quorum, so both sides of a partition finalize blocks.",
     caught_by="scenarios/devnet/halves.yaml",
-    expectation="always: {no_conflict: finalized}",
+    expectation="no_conflict",
     reason_has="conflict in finalized",
 )
 class FinalizesWithoutQuorum(Core):

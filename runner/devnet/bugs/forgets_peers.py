@@ -13,7 +13,7 @@ from runner.devnet.events import Now
     name="forgets-peers",
     about="A node never reconnects to a peer after losing the connection.",
     caught_by="scenarios/devnet/halves.yaml",
-    expectation="after split: connected",
+    expectation="connected",
     reason_has="components of",
 )
 class ForgetsPeers(Core):

@@ -12,7 +12,7 @@ DEPTH = 3
     name="forks-for-ever",
     about="A node rejects reorgs deeper than three blocks, so forks persist after a partition heals.",
     caught_by="scenarios/devnet/halves.yaml",
-    expectation="after split: {agree: head}",
+    expectation="agree",
     reason_has="differs at height",
 )
 class ForksForEver(Core):

@@ -12,7 +12,7 @@ from runner.devnet.peering import PeerLink
     name="hangs-after-heal",
     about="A node that lost a third of its peers hangs permanently when one of them reconnects.",
     caught_by="scenarios/devnet/halves.yaml",
-    expectation="after split: [connected, {agree: head}, {progress: height}]",
+    expectation="up",
     reason_has="does not respond",
 )
 class HangsAfterHeal(Core):

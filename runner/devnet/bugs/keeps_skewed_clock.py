@@ -10,7 +10,7 @@ from runner.devnet.peering import PeerLink
     name="keeps-skewed-clock",
     about="A peer that was rejected for clock skew stays rejected after its clock is corrected.",
     caught_by="scenarios/devnet/clock-far.yaml",
-    expectation="after ahead: {agree: head}",
+    expectation="agree",
     reason_has="behind the highest",
 )
 class KeepsSkewedClock(Core):

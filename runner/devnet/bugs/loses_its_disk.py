@@ -11,8 +11,8 @@ from runner.devnet.core import Core
     name="loses-its-disk",
     about="A node restarts with an empty chain, so restarting all nodes loses finalized blocks.",
     caught_by="scenarios/devnet/blackout.yaml",
-    expectation="always: {no_conflict: finalized}",
-    reason_has="conflict in finalized",
+    expectation="never_back",
+    reason_has="fell from",
 )
 class LosesItsDisk(Core):
     """Writes disk records but never replays them."""

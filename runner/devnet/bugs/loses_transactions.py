@@ -12,7 +12,7 @@ BATCH = 500
     name="loses-transactions",
     about="The reorg after a partition heals loses every 500th transaction of the dropped blocks.",
     caught_by="scenarios/devnet/payments.yaml",
-    expectation="always: nothing_lost",
+    expectation="nothing_lost",
     reason_has="lost: ",
 )
 class LosesTransactions(Core):

@@ -9,7 +9,7 @@ from runner.devnet.events import Now
     name="never-syncs",
     about="A node never requests the blocks that it missed, so it cannot catch up.",
     caught_by="scenarios/devnet/alone.yaml",
-    expectation="after alone: {agree: head}",
+    expectation="agree",
     reason_has="behind the highest",
 )
 class NeverSyncs(Core):

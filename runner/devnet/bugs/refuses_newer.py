@@ -18,8 +18,8 @@ def version_key(version: str) -> list[int]:
     name="refuses-newer",
     about="A node rejects peers with a newer version, so a rolling upgrade splits the network.",
     caught_by="scenarios/devnet/upgrade.yaml",
-    expectation="during upgrade: {progress: finalized}",
-    reason_has="finalized",
+    expectation="available",
+    reason_has="did not pass its highest value",
 )
 class RefusesNewer(Core):
     """Lacks forward compatibility."""

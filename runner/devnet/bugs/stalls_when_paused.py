@@ -11,7 +11,7 @@ GAP_S = 3.0
     name="stalls-when-paused",
     about="A node that was paused for three seconds never proposes or votes again.",
     caught_by="scenarios/devnet/pause.yaml",
-    expectation="after asleep: {progress: finalized}",
+    expectation="progress",
     reason_has="finalized did not rise",
 )
 class StallsWhenPaused(Core):

@@ -8,8 +8,8 @@ from runner.devnet.core import Core
     name="trusts-the-boot-node",
     about="Nodes ignore addresses from peer discovery, so the boot node is a single point of failure.",
     caught_by="scenarios/devnet/boot-loss.yaml",
-    expectation="during no_boot: {connected: {of: miners}}",
-    reason_has="components of",
+    expectation="available",
+    reason_has="did not pass its highest value",
 )
 class TrustsTheBootNode(Core):
     """Forms a star topology around the boot node."""

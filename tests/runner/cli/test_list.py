@@ -10,7 +10,7 @@ def test_list_shows_every_shipped_scenario_with_a_description(call):
     assert "halves.yaml" in done.stdout
     assert "(no description)" not in done.stdout
     rows = json.loads(call("list", "--json").stdout)["scenarios"]
-    files = [path for path in (ROOT / "scenarios").rglob("*.yaml") if "seatrial: 1" in path.read_text()]
+    files = [path for path in (ROOT / "scenarios").rglob("*.yaml") if "seatrial: " in path.read_text()]
     assert len(rows) == len(files) > 20
 
 
