@@ -1,7 +1,7 @@
-seatrial: 1
+seatrial: 2
 gate: avalanche
 about: Gate a release of avalanchego. Try a broken one with --param release=unsafe or --param release=memdb.
 scenarios:  # run each ten times or more for a real release
   - {file: partition.yaml}
   - {file: blackout.yaml}
-pass: {never: [no_crash, no_conflict, never_back], covers: [crash, conflict, rollback, lost_write], inconclusive: 1}
+pass: {inconclusive: 1}

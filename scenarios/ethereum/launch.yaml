@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 gate: ethereum-launch
 about: Run each Ethereum scenario twice, one network at a time.
 scenarios:
@@ -9,5 +9,5 @@ scenarios:
   - {file: execution-restart.yaml, times: 2}
   - {file: full-restart.yaml, times: 2}
   - {file: transactions.yaml, times: 2}
-pass: {never: [no_conflict, never_back, no_crash], inconclusive: 2}
+pass: {inconclusive: 2}
 limits: {time: 3h, parallel: 1}

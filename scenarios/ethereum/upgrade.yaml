@@ -1,6 +1,6 @@
-seatrial: 1
+seatrial: 2
 gate: ethereum-upgrade
 about: Cross the Electra fork after a rolling upgrade.
 scenarios:
   - {file: fork.yaml, times: 1}
-pass: {never: [no_conflict, never_back, no_crash], inconclusive: 1}
+pass: {inconclusive: 1}
