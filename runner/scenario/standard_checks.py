@@ -81,7 +81,7 @@ class StandardChecks:
 
 def bind(scenario: Scenario, derived: Derived) -> Scenario:
     """Return the scenario with its standard checks, adapted to what the steady state showed."""
-    if not scenario.standard:
+    if not (scenario.standard or scenario.network.has_deadline_unit):
         return scenario
     scenario = replace(scenario, derived=derived)
     checks, network = standard_checks(scenario), scenario.network
