@@ -386,7 +386,7 @@ class LiveRun:
         """Keep observing until the faults that a client has healed have a standard recovery, or none."""
         while not (self.is_abandoned or self.agent_lost):
             now = self.clock.now()
-            faults = self.watch.history.occurrences.values()
+            faults = (one for one in self.watch.history.occurrences.values() if not one.permanent)
             is_active = any(one.start <= now < (inf if one.end is None else one.end) for one in faults)
             if is_active or self._final_recovery.is_decided(now):
                 return

@@ -211,10 +211,12 @@ def _heal_and_judge(
     keeps_network = (
         live.is_listening and not live.stop.is_requested and _is_kept(options.keep, scenario, live)
     )
+    is_sound = not (live.is_abandoned or live.agent_lost or leftovers)
+    # A client keeps the network only until it has read the verdict.
+    if is_sound and live.ended_by in ("plan", "decided") and (options.led or not keeps_network):
+        with suppress(LinkError):  # the verdict lists the version as never stopped
+            stop_each_version(live, live.scenario_to_judge)
     if not keeps_network:
-        if live.ended_by in ("plan", "decided") and not (live.is_abandoned or live.agent_lost or leftovers):
-            with suppress(LinkError):  # the verdict lists the version as never stopped
-                stop_each_version(live, live.scenario_to_judge)
         leftovers = live.tear_down()  # this list of leftovers is more reliable than the heal's
     inputs.record_end(directory)
     live.finish(leftovers + rollback_failures, kept=keeps_network)
