@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic_core import PydanticCustomError
 
-from faults.fields import Duration, parse_moment
+from faults.fields import Duration, as_list, parse_moment
 from runner.plan import planner as planning
 from runner.plan.dependencies import step_dependencies
 from runner.plan.model import Plan, PlannedOccurrence
@@ -95,24 +95,35 @@ def with_expectations(
     """Return the scenario with the expectations ``more`` appended. Raises InvalidStep.
 
     If ``skipped`` is true, they replace the scenario's own expectations, of which only the ``before`` ones
-    stay.
+    stay. The standard checks always stay.
     """
     existing = scenario.resolved.get("expect") or ()
     kept = [expectation for expectation in existing if not skipped or "before" in expectation]
     expect = [*kept, *more]
-    document = _without_standard_checks(scenario) if skipped else scenario.resolved
-    return load_document({**document, "expect": expect}, scenario.file)
+    return load_document({**scenario.resolved, "expect": expect}, scenario.file)
 
 
 def with_only(scenario: Scenario, expect: Sequence[Any]) -> Scenario:
     """Return the scenario with no other checks than these expectations. Raises InvalidStep."""
-    document = {**_without_standard_checks(scenario), "abort": [], "expect": list(expect)}
-    return load_document(document, "the expectation")
+    document = {**scenario.resolved, "abort": [], "expect": list(expect)}
+    if scenario.standard:
+        document[RESOLVED] = {**scenario.resolved[RESOLVED], STANDARD: []}
+    return bind(load_document(document, "the expectation"), scenario.derived)
 
 
-def _without_standard_checks(scenario: Scenario) -> Mapping[str, Any]:
-    document = scenario.resolved
-    return {**document, RESOLVED: {**document[RESOLVED], STANDARD: []}} if scenario.standard else document
+def without_step_targets(document: Mapping[str, Any], steps: Collection[str]) -> dict[str, Any]:
+    """Return a scenario's document in which no waiver selects its nodes by one of these steps."""
+
+    def narrowed(section: Mapping[str, Any]) -> dict[str, Any]:
+        waivers = []
+        for waiver in as_list(section.get("waive") or []):
+            if not waiver.get("nodes"):
+                waivers.append(waiver)
+            elif nodes := [name for name in as_list(waiver["nodes"]) if _step_name(name) not in steps]:
+                waivers.append({**waiver, "nodes": nodes})
+        return {**section, "waive": waivers} if "waive" in section else dict(section)
+
+    return {**narrowed(document), "network": narrowed(document["network"])} if document else {}
 
 
 def without_timeline(scenario: Scenario) -> Scenario:
@@ -127,7 +138,8 @@ def without_steps(scenario: Scenario) -> Scenario:
         for expectation in scenario.resolved.get("expect") or ()
         if "before" in expectation or "always" in expectation
     ]
-    return load_document({**scenario.resolved, "timeline": [], "expect": expect}, scenario.file)
+    document = without_step_targets(scenario.resolved, {step.name for step in scenario.timeline})
+    return load_document({**document, "timeline": [], "expect": expect}, scenario.file)
 
 
 def with_actual_durations(plan: Plan) -> Scenario:
@@ -162,7 +174,9 @@ def _reduced_document(scenario: Scenario, timeline: list[dict[str, Any]]) -> dic
     before_expectations = [
         expectation for expectation in scenario.resolved.get("expect") or () if "before" in expectation
     ]
-    return {**scenario.resolved, "timeline": timeline, "expect": before_expectations, "abort": []}
+    removed = {step.name for step in scenario.timeline} - {step["name"] for step in timeline}
+    document = without_step_targets(scenario.resolved, removed)
+    return {**document, "timeline": timeline, "expect": before_expectations, "abort": []}
 
 
 def _join_messages(problems: Iterable[Problem]) -> str:
