@@ -24,6 +24,7 @@ from runner.engine.control.client import (
     ControlSession,
     newest_live_run,
 )
+from runner.engine.control.run_process import FINISH_WITHIN_S
 from runner.judge.early_result import held_early, is_proved
 from runner.judge.judge import judge
 from runner.records.journal import Reader
@@ -171,7 +172,14 @@ class LiveNetwork:
             failed = list(dict.fromkeys([*self.action_failures, *self.third_party_failures, *not_injected]))
             # The experiment ended normally without evaluating its hypothesis after the method.
             skipped = not (why or failed or self.evaluated)
-            self.own_process.finish(why, expect=self._extra_expectations, failed=failed, skipped=skipped)
+            # A regular end waits for the standard recovery, which has a deadline of its own.
+            self.own_process.finish(
+                why,
+                within_s=FINISH_WITHIN_S if why else None,
+                expect=self._extra_expectations,
+                failed=failed,
+                skipped=skipped,
+            )
 
     def evaluate_remaining(self) -> None:
         """Evaluate the expectations that a continuous hypothesis has left without a result.

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
+from itertools import takewhile
 from typing import Any
 
 from faults.activity import IDLE
@@ -20,18 +21,21 @@ from runner.scenario.validation import RESOLVED
 Activity = Mapping[str, Any]
 
 
-def schedulable_steps(activities: Iterable[Activity]) -> list[dict[str, Any]]:
+def schedulable_steps(activities: Iterable[Activity], *, may_follow: bool = False) -> list[dict[str, Any]]:
     """Return the steps that can be scheduled in advance.
 
     Such a step has a name and ``at`` or ``when``, and does not depend on any step that starts only when the
-    method reaches it.
+    method reaches it. With ``may_follow``, as in format 2, ``after_recovery`` alone also times a step, if all
+    steps above it are scheduled.
     """
-    schedulable = [step for _, step in _steps(activities)]
+    schedulable = steps = [step for _, step in _steps(activities)]
     unscheduled_names: set[str] = set()
     references = {id(step): names_in_step(step) for step in schedulable}
 
     def has_name_and_start(step: Mapping[str, Any]) -> bool:
-        return "name" in step and ("at" in step or "when" in step)
+        above = takewhile(lambda other: other is not step, steps)
+        follows = may_follow and step.get("after_recovery") is True and all(s in schedulable for s in above)
+        return "name" in step and ("at" in step or "when" in step or follows)
 
     # Dropping a step may make its dependents unschedulable, so repeat until none is dropped.
     while True:
@@ -66,7 +70,7 @@ def scenario_of(
     timed_steps = [(name, {"at": "0s", **step}) for name, step in (*timeline, *_waits(method))]
     # Probes inside the method are validated too, but are not part of the scenario.
     problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
-    schedulable = schedulable_steps(method)
+    schedulable = schedulable_steps(method, may_follow=network.get("seatrial") == 2)
     other_sections = {key: value for key, value in network.items() if key not in ("timeline", "expect")}
     document = {
         **other_sections,

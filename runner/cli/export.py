@@ -57,7 +57,7 @@ def export(
         return
 
     from runner.chaostoolkit.translation.exporter import export as to_experiment
-    from runner.scenario.steps import TIMELINE_ONLY
+    from runner.chaostoolkit.translation.exporter import refusal
 
     if seed is not None:
         sets = [*sets, f"seed={seed}"]
@@ -67,9 +67,9 @@ def export(
     if problems:
         raise typer.Exit(exit_codes.BAD_INPUT)
     inputs.require_plannable(scenarios.items(), seed)
-    for step in scenarios[file].timeline:
-        if step.kind in TIMELINE_ONLY:
-            console.fail(f"{file}:{step.line}: '{step.kind}' has no Chaos Toolkit action: use 'seatrial run'")
+    if refused := refusal(scenarios[file]):
+        step, reason = refused
+        console.fail(f"{file}:{step.line}: {reason}")
     translation = to_experiment(scenarios[file])
     text = _serialize(translation.experiment, output)
     if output is not None:

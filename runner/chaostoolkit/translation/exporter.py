@@ -20,6 +20,8 @@ from runner.chaostoolkit.translation.omission import Omission
 from runner.chaostoolkit.translation.step_order import in_order, without
 from runner.scenario.chaostoolkit_settings import variables
 from runner.scenario.model import Scenario, Step
+from runner.scenario.steps import TIMELINE_ONLY
+from runner.scenario.validation import RESOLVED, STANDARD
 
 TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}
 """The tolerance of every expectation: neither violated nor unknown."""
@@ -34,6 +36,23 @@ class ExportResult:
 
     experiment: dict[str, Any]
     left_out: tuple[Omission, ...]
+
+
+def refusal(scenario: Scenario) -> tuple[Step, str] | None:
+    """Return a step that an experiment cannot run as the scenario does, and the reason; None if all can."""
+    waivers = (*scenario.waive, *scenario.network.waive) if scenario.standard else ()
+    waived_targets = {name.partition(".")[0] for waiver in waivers for name in waiver.nodes or ()}
+    for step in scenario.timeline:
+        if step.kind in TIMELINE_ONLY:
+            return step, f"'{step.kind}' has no Chaos Toolkit action: use 'seatrial run'"
+        if step.name in waived_targets:
+            return step, f"a waiver's 'nodes' cannot name the step '{step.name}' in an experiment: name nodes"
+        if step.fault.toolkit_activity() and scenario.format > 1:
+            return step, (
+                f"Chaos Toolkit does not report when '{step.name}' ends, so the standard checks cannot "
+                "follow the recovery from it: use 'seatrial run', or seatrial: 1 with your own expectations"
+            )
+    return None
 
 
 def export(scenario: Scenario) -> ExportResult:
@@ -159,6 +178,8 @@ class _Export:
         network_has_paths = bool(_keys(embedded["network"]) & _PATH_KEYS)
         if network_has_paths or any(_is_local(probe_provider, folder) for probe_provider in probe_providers):
             embedded["resolved"] = {"folder": folder}
+        if STANDARD in (origin := self.resolved.get(RESOLVED, {})):
+            embedded[RESOLVED] = {**embedded.get(RESOLVED, {}), STANDARD: origin[STANDARD]}
 
         provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": embedded}}
         return {"name": "seatrial", "provider": provider}
@@ -196,9 +217,14 @@ class _Export:
         raw = dict(zip(names, self.resolved.get("timeline", ()), strict=True))
         previous_start_s, previous_step = 0.0, ""
         last_third_party_step = ""  # since the last step that Seatrial schedules
-        for start_s, step in in_order(self.scenario):
+        ordered = in_order(self.scenario)
+        if any(step.follows_recovery for step in self.scenario.timeline):  # it waits for the steps above it
+            ordered.sort(key=lambda entry: list(raw).index(entry[1].name))
+        for start_s, step in ordered:
             schedule_fields = self._schedule_fields(step)
             if schedule_fields is not None:  # Seatrial can schedule the step
+                if raw[step.name].keys().isdisjoint({"at", "when"}):  # such an action would start at once
+                    schedule_fields = {"after_recovery": True}
                 func, arguments = arguments_of({**raw[step.name], **schedule_fields, "name": step.name})
                 yield seatrial_activity(
                     "action", step.name, f"actions.{func}", self._escape_dollars(arguments)

@@ -103,11 +103,11 @@ def import_(experiment: Mapping[str, Any], *, network: str = "", file: str = "sc
     gets a comment that asks for one. Raises ExperimentError if the result is not a valid scenario.
     """
     state = _Import(experiment, _control_scenario(experiment))
-    state.data["seatrial"] = 1
+    state.data.setdefault("seatrial", 1)
     if network:
         state.data["network"] = network
         state.data.pop(RESOLVED, None)
-    reserved_names = _reserved_names(state.data.get("network"), file)
+    reserved_names = _reserved_names(state.data.get("network"), file, state.data["seatrial"])
     _import_title(state)
     _import_timeline(state, reserved_names)
     _import_toolkit_section(state)
@@ -130,7 +130,7 @@ def _control_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:
     return {**sections, RESOLVED: {"folder": loaded.scenario.folder}}
 
 
-def _reserved_names(network: Any, file: str) -> set[str]:
+def _reserved_names(network: Any, file: str, version: Any) -> set[str]:
     """Return the names that steps cannot use: keywords, and the network's units, groups and nodes.
 
     Raises ExperimentError if ``network``, the scenario's value for that key, is invalid.
@@ -138,7 +138,7 @@ def _reserved_names(network: Any, file: str) -> set[str]:
     reserved = {*RESERVED, *AMOUNTS, *CLOCK_UNITS, STEADY}
     if network is None:
         return reserved
-    loaded = load({"seatrial": 1, "network": network}, file=file)
+    loaded = load({"seatrial": version, "network": network}, file=file)
     if loaded.scenario is None:
         problem = loaded.problems[0]
         raise ExperimentError(problem.message if problem.file == file else str(problem))
@@ -205,7 +205,9 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     taken_names = reserved_names | seatrial_activities.names(state.experiment["method"])
     name_generator = third_party.Names(taken_names)
     # These two builders collect the converted steps and expectations, and record what they leave out.
-    method = Method(name_generator, state.activities, state.left_out, arguments)
+    method = Method(
+        name_generator, state.activities, state.left_out, arguments, may_follow=state.data["seatrial"] == 2
+    )
     hypothesis = Hypothesis(state.activities, state.left_out, arguments)
     _convert_activities(state, probes, hypothesis, method)
     hypothesis.add_expectations(_hypothesis_strategy(state), method.steps, method.pause_s)

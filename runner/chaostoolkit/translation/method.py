@@ -41,6 +41,8 @@ class Method:
     """The next step's offset from ``anchor``."""
     until: dict[str, Any] = field(default_factory=dict)
     """The next step's start condition (``when``, ``within``)."""
+    may_follow: bool = field(default=False, kw_only=True)
+    """Whether the scenario is in format 2, where a step needs no ``at`` to follow a recovery."""
 
     def take(self, raw: Any, number: int) -> None:
         """Append the step for the method's next activity, ``raw``, or record why it is left out.
@@ -119,7 +121,11 @@ class Method:
             # (``self.until``) of a preceding ``wait``.
             timing = {}
             if "at" not in step and "when" not in step:
-                timing = {"at": self.next_start(before_s), **self.until}
+                is_delayed = before_s or self.pause_s or self.until
+                if self.may_follow and step.get("after_recovery") is True and not is_delayed:
+                    del step["after_recovery"]
+                else:
+                    timing = {"at": self.next_start(before_s), **self.until}
                 self.until = {}
             self.steps.append({**timing, **step, "name": name})
             self.anchor, self.pause_s = name, after_s

@@ -7,8 +7,10 @@ import pytest
 from chaoslib import substitute
 from chaoslib.experiment import ensure_experiment_is_valid
 
+from runner.chaostoolkit.scenario_builder import scenario_of
+from runner.chaostoolkit.seatrial_activities import inline_scenario
 from runner.chaostoolkit.translation.experiment_parser import parse
-from runner.chaostoolkit.translation.exporter import export
+from runner.chaostoolkit.translation.exporter import export, refusal
 from runner.chaostoolkit.translation.importer import import_
 from runner.judge.expressions import leaves
 from runner.networks.drivers import nodes_of
@@ -186,3 +188,44 @@ def test_export_inlines_a_named_condition_that_refers_to_a_step():
     assert [item.what for item in exported.left_out] == ["abort rule 1"]
     assert (list(again.resolved["define"]), len(again.abort)) == (["linked"], 1)
     assert [list(leaves(e.that)) for e in again.expect] == [list(leaves(e.that)) for e in scenario.expect]
+
+
+UNTIMED = """\
+seatrial: 2
+network: {driver: local, nodes: {count: 5, use: devnet}}
+recovery: 20s
+waive: [{check: never_back, steps: crash, reason: it keeps no state}]
+timeline:
+  - {for: 5s, kill: n1, name: crash}
+  - {at: 30s, for: 5s, pause: n2, name: freeze}
+  - {restart: {of: nodes}, roll: {}, name: rolling}
+"""
+
+
+def test_format_2_keeps_its_checks_waivers_and_step_order():
+    scenario = loaded(UNTIMED)
+    exported = export(scenario)
+    experiment = exported.experiment
+    document, problems = scenario_of(inline_scenario(experiment), experiment["method"], ())
+    assert (problems, refusal(scenario)) == ([], None)
+    for again in (load(document).scenario, reimported(exported)[0]):
+        assert (again.standard, again.waive, again.recovery) == (
+            scenario.standard,
+            scenario.waive,
+            scenario.recovery,
+        )
+        assert [(s.name, s.at, s.follows_recovery, s.roll) for s in again.timeline] == [
+            (s.name, s.at, s.follows_recovery, s.roll) for s in scenario.timeline
+        ]
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        ("steps: crash", "nodes: crash"),
+        ("for: 5s, kill: n1", "activity: {provider: {type: process, path: ls}}"),
+    ],
+)
+def test_format_2_is_refused_if_an_experiment_cannot_keep_its_checks(change):
+    step, _ = refusal(loaded(UNTIMED.replace(*change)))
+    assert step.name == "crash"
