@@ -9,7 +9,7 @@ from runner.predicates import predicate
 
 ROOT = Path(__file__).parents[1]
 FEATURE_MODULES = {
-    "runner/campaigns/explore/availability.py": {"Available", "Progress"},
+    "runner/campaigns/explore/checks.py": {"Available", "Progress"},
     "runner/engine/planned_halts.py": {"Upgrade"},
     "runner/judge/blind_spots/periods.py": {"Progress"},
     "runner/judge/derivation.py": {"IntervalPredicate"},

@@ -10,6 +10,7 @@ from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
 from runner.api.errors import InputError, error_of
 from runner.campaigns import resume
+from runner.campaigns.explore.checks import declared_waivers
 from runner.campaigns.explore.continuation import last_trial, read_earlier
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk_faults
@@ -189,6 +190,7 @@ def _describe(search: Search, tally: SearchTally) -> str:
             f"unverified, so not tested: {', '.join(f'{kind} ({n})' for kind, n in unverified.items())}"
         )
     lines += [f"skipped: {reason}" for reason in search.coverage.skipped]
+    lines += _waiver_lines(search)
     lines += [f"no longer occurs: {finding.reason}; {finding.file}" for finding in search.resolved]
     if not search.findings and tally.inconclusive_reason:
         lines.append(f"INCONCLUSIVE ({tally}): {tally.inconclusive_reason}; {report_file}")
@@ -200,6 +202,21 @@ def _describe(search: Search, tally: SearchTally) -> str:
     for finding in search.findings:
         lines += _finding_lines(finding, trials)
     return "\n".join(map(clean, lines))
+
+
+def _waiver_lines(search: Search) -> list[str]:
+    """List the waivers, and those that have no effect because they name only the scenario's own steps."""
+    generated = search.space.kinds() | {template.get("name") for template in search.space.templates}
+    own_steps, lines = {step.name for step in search.scenario.timeline} - generated, []
+    for waiver in declared_waivers(search.scenario) if search.scenario.format > 1 else ():
+        scope = ", ".join(filter(None, [waiver.fact, *(waiver.steps or ()), *(waiver.nodes or ())]))
+        subject = f"{waiver.check} ({scope})" if scope else waiver.check
+        selectors = (waiver.steps, [node.partition(".")[0] for node in waiver.nodes or ()])
+        if any(names and own_steps.issuperset(names) for names in selectors):
+            lines.append(f"not waived: {subject}, as the search replaces that step; name a kind of fault")
+        else:
+            lines.append(f"waived: {subject}: {waiver.reason}")
+    return lines
 
 
 def _finding_lines(finding: Counterexample, trials: str) -> list[str]:

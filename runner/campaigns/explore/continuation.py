@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import count
@@ -12,10 +13,13 @@ from pydantic import TypeAdapter
 
 from runner.campaigns import trial_identity
 from runner.campaigns.errors import SetupError
+from runner.campaigns.explore.documents import chosen_limit
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage
 from runner.campaigns.explore.search_space import SearchSpace
 from runner.campaigns.gate.folder import TRIALS
 from runner.input_files import read_json
+from runner.records.standard_checks import Derived
+from runner.scenario.model import Scenario
 
 RESOLVED = "resolved"
 """The file name prefix of an earlier finding that no longer occurs."""
@@ -31,6 +35,7 @@ class Earlier:
     scenario: str = ""
     coverage: Coverage = field(default_factory=Coverage)
     cases: list[Counterexample] = field(default_factory=list)
+    derived: Derived | None = None
 
 
 _EARLIER = TypeAdapter(Earlier)
@@ -72,7 +77,22 @@ def read_earlier(folder: Path, scenario: str) -> Earlier:
         )
     # The folder may have moved, for example between two CI jobs.
     earlier.cases = [replace(c, run=c.run and folder / TRIALS / c.run.name) for c in earlier.cases]
+    earlier.cases = [_with_standard_name(case) if case.limit else case for case in earlier.cases]
     return earlier
+
+
+def _with_standard_name(finding: Counterexample) -> Counterexample:
+    """Rename the expectation that earlier releases added in place of the standard check ``available``."""
+    symptom, old, new = finding.symptom, "availability", "quorum available"
+    if symptom.group != old:
+        return finding
+    return replace(finding, symptom=replace(symptom, key=symptom.key.replace(old, new, 1), group=new))
+
+
+def is_relaxed(limit: str, scenario: Scenario) -> bool:
+    """Return whether the scenario has replaced or raised the chosen ``limit`` that a finding violated."""
+    old, new = (re.search(r"[\d.]+(?= s )", text) for text in (limit, chosen_limit(scenario)))
+    return scenario.format == 1 and not (old and new and float(new[0]) <= float(old[0]))
 
 
 def can_rerun(finding: Counterexample, space: SearchSpace) -> bool:

@@ -9,16 +9,15 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from runner.campaigns.explore.availability import availability_of
+from runner.campaigns.explore.checks import Timeline, availability_checks, with_checks
 from runner.chaostoolkit.translation.yaml_writer import comment, items, lines
 from runner.networks.drivers import nodes_of
 from runner.plan.model import Plan, PlanError
 from runner.plan.planner import make
+from runner.predicates.available import Available
 from runner.scenario import load
 from runner.scenario.model import Scenario
-from runner.scenario.validation import RESOLVED
-
-Timeline = Sequence[Mapping[str, Any]]
+from runner.scenario.validation import RESOLVED, STANDARD
 
 MISSING = "10%"
 """The gaps that a trial tolerates. Some faults silence a running node, as a stalled disk does."""
@@ -46,10 +45,8 @@ def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
     The original steps no longer exist. So ``during`` expectations and abort conditions are dropped, and
     ``after`` expectations apply after all faults. The generated faults are allowed to break the quorum.
     """
-    document = scenario.resolved
+    document = with_checks(scenario, timeline)
     expectations = [_generalize(e) for e in document.get("expect") or () if "during" not in e]
-    if availability := availability_of(scenario):
-        expectations += availability.expectations()
     replaced_or_dropped = ("timeline", "expect", "abort", "about", RESOLVED)
     return {
         **{key: value for key, value in document.items() if key not in replaced_or_dropped},
@@ -68,6 +65,27 @@ def _generalize(expectation: Mapping[str, Any]) -> Mapping[str, Any]:
     if "after" in generalized:
         generalized["after"] = "faults"
     return generalized
+
+
+def required_availability(scenario: Scenario) -> Available | None:
+    """Return the ``available`` predicate with the longest limit that the generated scenarios check."""
+    searched: Scenario | None = scenario
+    if scenario.format == 1:
+        searched = load(with_timeline(scenario, scenario.resolved.get("timeline") or ())).scenario
+    invariants = [one for one in searched.expect if one.phase == "always"] if searched else []
+    checks = (check for one in invariants for check in availability_checks(one))
+    return max(checks, key=lambda check: check.within.seconds(scenario.network.units), default=None)
+
+
+def chosen_limit(scenario: Scenario) -> str:
+    """Describe the availability limit if the search added it to a scenario in format 1; otherwise ""."""
+    is_stated = scenario.format > 1 or any(any(availability_checks(one)) for one in scenario.explicit)
+    if is_stated or scenario.network.recovery or not (check := required_availability(scenario)):
+        return ""
+    return (
+        f"the limit of {check.within.seconds():g} s during faults was chosen by Seatrial, so this need not "
+        "be a bug; to set your own, expect {always: {available: DURATION}}"
+    )
 
 
 def plan_timeline(scenario: Scenario, timeline: Timeline, seed: int) -> tuple[Plan | None, str]:
@@ -106,8 +124,8 @@ def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, 
         "folder": os.path.relpath(network_base, scenario_base),
         "parameters": source_metadata.get("parameters", {}),
     }
-    if "numbers" in source_metadata:  # parameter values that keep their spelling, such as 1.10
-        document[RESOLVED]["numbers"] = source_metadata["numbers"]
+    # "numbers" has the parameter values that keep their spelling, such as 1.10.
+    document[RESOLVED] |= {k: source_metadata[k] for k in ("numbers", STANDARD) if k in source_metadata}
     regression_hint = (
         f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
     )
@@ -124,5 +142,6 @@ def _text(document: Mapping[str, Any], seed: int, heading: Sequence[str]) -> str
     for key in (*leading_keys, *other_keys):
         if key in document:
             output_lines += lines(key, document[key])
-    output_lines += [*items("timeline", document["timeline"]), *items("expect", document["expect"])]
+    output_lines += items("timeline", document["timeline"])
+    output_lines += items("expect", document["expect"]) if document["expect"] else []
     return "\n".join([*output_lines, *lines(RESOLVED, document[RESOLVED])]) + "\n"

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import islice, product
+from math import ceil
 from pathlib import Path
 from typing import Any
 
 from faults.agent.storage import power
+from faults.fields import has_selector
 from runner import input_files
 from runner.campaigns import network_reset
 from runner.campaigns.errors import SetupError
-from runner.campaigns.explore.availability import availability_of
-from runner.campaigns.explore.documents import plan_timeline
+from runner.campaigns.explore.checks import condition_of
+from runner.campaigns.explore.documents import plan_timeline, required_availability
 from runner.campaigns.explore.operations import operation_steps
 from runner.campaigns.explore.search_space import (
     ANY,
@@ -28,10 +31,13 @@ from runner.engine.recovery_wait import LATE_WINDOW_S
 from runner.judge.expressions import required_facts
 from runner.scenario import yaml_parser as text
 from runner.scenario.model import Network, Scenario
+from runner.scenario.observe import facts_of, queries_of
 from runner.scenario.windows import within_and_hold
 
 MAX_VARIANTS = 50
 """The most combinations of a step's options that are checked for one that can be planned."""
+OUTAGE_MARGIN_S = 10
+"""How long an outage lasts beyond the availability limit."""
 
 
 def load_space(
@@ -48,17 +54,42 @@ def load_space(
         templates = [*_default_steps(scenario, allow_exec=allow_exec), *outages]
     # The search space marks the default steps and the long outages by their indexes in ``templates``.
     default_indexes = frozenset(() if faults else range(len(templates)))
-    availability = availability_of(scenario)
-    return SearchSpace(
+    space = SearchSpace(
         templates,
         steps,
-        election_s=_recovery_s(scenario) if "leader" in required_facts(scenario) else None,
-        recovery_s=_recovery_s(scenario),
         units=scenario.network.units,
         defaults=default_indexes,
         outages=frozenset(range(len(templates) - len(outages), len(templates))),  # they come last
-        service=availability.condition() if availability else {},
     )
+    space = with_waits(space, scenario)
+    # In format 2, only a steady state shows which fact rises.
+    return space if scenario.format == 1 else replace(space, service={})
+
+
+def with_waits(space: SearchSpace, scenario: Scenario) -> SearchSpace:
+    """Return the space with the conditions and time limits of the steps that wait for the network."""
+    check = required_availability(scenario)
+    # A workload that is restricted to some nodes may never reach the healthy quorum.
+    can_wait = not any(has_selector(load.to) for load in scenario.workload)
+    return replace(
+        space,
+        election_s=_recovery_s(scenario) if _has_leader(scenario) else None,
+        recovery_s=_recovery_s(scenario),
+        service=condition_of(check, scenario) if check and can_wait else {},
+    )
+
+
+def _has_leader(scenario: Scenario) -> bool:
+    network = scenario.network
+    facts = (facts_of(queries_of(network, group)) for group in network.groups if not group.helper)
+    is_observed = scenario.format > 1 and all("leader" in own for own in facts)
+    return is_observed or "leader" in required_facts(scenario)
+
+
+def outage_s(scenario: Scenario) -> int:
+    """Return how long a fault must last to outlast the availability limit; 0 if there is no limit."""
+    check = required_availability(scenario)
+    return ceil(check.within.seconds(scenario.network.units) + OUTAGE_MARGIN_S) if check else 0
 
 
 def _default_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, Any]]:
@@ -71,18 +102,14 @@ def _default_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, An
 
 
 def _outages(scenario: Scenario) -> list[dict[str, Any]]:
-    """Return step templates for faults that last longer than the network may be unavailable.
-
-    The list is empty if the scenario sets no such limit, and none can be derived from it.
-    """
-    availability = availability_of(scenario)
-    if availability is None:
+    """Return step templates for faults that last longer than the network may be unavailable."""
+    if not (shortest_s := outage_s(scenario)):
         return []
     steps = _read_steps(Path(__file__).parent / "outages.yaml")
     # An ``fsync`` step is a disk fault, which not every network supports.
     usable = (step for step in steps if "fsync" not in step or not why_no_disk_faults(scenario.network))
-    # ``{ANY: options}`` lets the search choose one of the options.
-    return [{"for": {ANY: availability.outage_durations()}, **step} for step in usable]
+    # ``{ANY: options}`` lets the search choose one of the options. The longer one fits other faults.
+    return [{"for": {ANY: [f"{shortest_s}s", f"{2 * shortest_s}s"]}, **step} for step in usable]
 
 
 def why_no_disk_faults(network: Network) -> str:

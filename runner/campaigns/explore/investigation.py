@@ -9,9 +9,15 @@ from dataclasses import dataclass, field, replace
 from itertools import islice, takewhile
 from pathlib import Path
 
-from runner.campaigns.explore.availability import chosen_limit
-from runner.campaigns.explore.continuation import RESOLVED, UNCHECKED, can_rerun, inputs_differ, unused_file
-from runner.campaigns.explore.documents import finding_text, plan_timeline, with_aged_volumes
+from runner.campaigns.explore.continuation import (
+    RESOLVED,
+    UNCHECKED,
+    can_rerun,
+    inputs_differ,
+    is_relaxed,
+    unused_file,
+)
+from runner.campaigns.explore.documents import chosen_limit, finding_text, plan_timeline, with_aged_volumes
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.hazards import hazards, twin_hazards
 from runner.campaigns.explore.search_space import Schedule, in_rounds, is_aged, rounds_of
@@ -165,7 +171,7 @@ class Investigator(TrialRunner):
     def _recheck(self, case: Case) -> str:
         """Rerun an earlier finding. Return "" if it stands, or else the prefix for its archived files."""
         finding = case.finding
-        if finding.limit and finding.limit != chosen_limit(self.scenario):
+        if finding.limit and is_relaxed(finding.limit, self.scenario):
             return RESOLVED
         if not can_rerun(finding, self.space):
             return UNCHECKED

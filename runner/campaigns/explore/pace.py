@@ -50,6 +50,8 @@ class Pace:
 
     recoveries: list[float] = field(default_factory=list)
     elections: list[float] = field(default_factory=list)
+    outage_scale: int = 1
+    """The least factor for a long outage, if the measured block interval has raised the limit."""
 
     @property
     def recovery_s(self) -> float | None:
@@ -94,7 +96,8 @@ class Pace:
         # ``OUTAGE_REACTIONS`` times as long as a reaction.
         outages_s = (space.duration_s(step) for step in steps if step.template in space.outages)
         suited_s = max([NOMINAL_S, *(seconds / OUTAGE_REACTIONS for seconds in outages_s)])
-        scale = self.scale(suited_s)
+        has_outage = any(step.template in space.outages for step in steps)
+        scale = max(self.scale(suited_s), self.outage_scale if has_outage else 1)
         return tuple(replace(step, scale=scale) for step in steps)
 
     def add(self, timings: Timings) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from runner.campaigns.explore import outages
+from runner.campaigns.explore.checks import whole_run_waivers
 from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.findings import Coverage
 from runner.campaigns.explore.hazards import (
@@ -144,11 +145,24 @@ class ScheduleQueue:
             yield in_rounds([self._scaled(steps) for steps in rounds])
 
     def _fill_trial(self, limit: float) -> list[Schedule]:
-        """Take up to ``limit`` schedules with distinct step names. At most one has a lasting effect."""
+        """Take up to ``limit`` schedules with distinct step names. At most one has a lasting effect.
+
+        A schedule that waives a check for its whole trial shares that trial only with others that do.
+        """
         rounds: list[Schedule] = []
+        deferred: list[Schedule] = []
         has_final = False
-        while len(rounds) < limit and (schedule := self._next(len(rounds), has_final=has_final)):
+
+        def waivers(steps: Schedule) -> object:
+            return whole_run_waivers(self._scenario, list(map(self._space.written, steps)))
+
+        while max(len(rounds), len(deferred)) < limit and (
+            schedule := self._next(len(rounds), has_final=has_final)
+        ):
             self._used += 1
+            if rounds and waivers(schedule) != waivers(rounds[0]):
+                deferred.append(schedule)
+                continue
             used_names = {self._space.name(step) for steps in rounds for step in steps}
             repeats_name = not used_names.isdisjoint(map(self._space.name, schedule))
             if repeats_name or (has_final and schedule in self._final):
@@ -156,6 +170,7 @@ class ScheduleQueue:
                 break
             rounds.append(schedule)
             has_final = has_final or schedule in self._final
+        self.put_back(deferred)
         return rounds
 
     def _scaled(self, steps: Schedule) -> Schedule:

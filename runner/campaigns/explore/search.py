@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
 from itertools import chain
+from math import ceil
 from typing import Any
 
 from runner.campaigns.explore.continuation import (
@@ -25,6 +26,7 @@ from runner.campaigns.explore.hazards import (
     labels_of,
     power_loss_defaults,
 )
+from runner.campaigns.explore.inputs import outage_s, with_waits
 from runner.campaigns.explore.investigation import CONFIRMATION_RUNS, FOUND, Case, Investigator
 from runner.campaigns.explore.laggards import first_laggard
 from runner.campaigns.explore.orderings import CLASSES, possible_orderings, verified_orderings
@@ -43,7 +45,9 @@ from runner.campaigns.explore.trials import Interrupted, SearchError, Trial
 from runner.judge.early_result import is_proved
 from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
 from runner.records.run_directory import RunDirectory
+from runner.records.standard_checks import Derived
 from runner.records.verdict import FaultVerdict
+from runner.scenario.standard_checks import bind
 
 __all__ = [
     "CONFIRMATION_RUNS", "FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search",
@@ -80,6 +84,8 @@ class Search(Investigator):
     """The time spent on new schedules."""
     _reruns: list[Schedule] = field(default_factory=list)
     """The beginnings of trials, whose writes have still to be read back."""
+    _derived: Derived | None = None
+    """What the first steady state showed, to which the schedules are adapted in format 2."""
 
     def continue_from(self, earlier: Earlier) -> None:
         """Take over the coverage and the findings of the earlier searches in the folder."""
@@ -87,6 +93,22 @@ class Search(Investigator):
         self.coverage = replace(earlier.coverage, skipped=[])
         self.seed = self.seed if earlier.seed is None else earlier.seed  # the findings' targets depend on it
         self._cases = [Case(finding, is_earlier=True) for finding in earlier.cases]
+        if earlier.derived and self.scenario.format > 1:
+            self._adopt(earlier.derived)
+
+    def _record(self, trial: Trial, *, is_new: bool) -> None:
+        if self.scenario.format > 1 and self._derived is None:
+            steady = next((event for event in self._journal(trial) if event["event"] == "steady"), None)
+            if steady:
+                self._adopt(Derived.from_json(steady.get("derived") or {}))
+        super()._record(trial, is_new=is_new)
+
+    def _adopt(self, derived: Derived) -> None:
+        """Adapt the waits and the long outages. This changes the timelines, so it precedes any finding."""
+        unmeasured_s = outage_s(self.scenario)
+        self._derived, self.scenario = derived, bind(self.scenario, derived)
+        self.space = with_waits(self.space, self.scenario)
+        self.pace.outage_scale = max(1, ceil(outage_s(self.scenario) / (unmeasured_s or 1)))
 
     def run(self, *, most: int | None, within_s: float | None, rehearsals: int = 0) -> Counterexample | None:
         """Return a schedule that breaks the network, or None. Raises Interrupted and SearchError.
@@ -97,6 +119,7 @@ class Search(Investigator):
         if not any(e.phase == "after" for e in self.scenario.expect):
             raise SearchError(
                 "the scenario has no 'after' expectation; add one so that recovery can be checked"
+                + (", or write seatrial: 2" if self.scenario.format == 1 else "")
             )
         budget = Budget(most, within_s, self._clock.now)
         queue = ScheduleQueue(self.scenario, self.space, self.seed, budget, self.pace)
@@ -375,6 +398,7 @@ class Search(Investigator):
 
     def _save(self) -> None:
         data = {"schema": 0, "seed": self.seed, "scenario": self.scenario.name, **self.to_json()}
+        data["derived"] = self._derived and asdict(self._derived)
         data["cases"] = stored_cases([case.finding for case in self._cases])
         RunDirectory(self.folder).write(self.folder / FILE, json.dumps(data, indent=2) + "\n")
 

@@ -318,7 +318,9 @@ class SearchSpace:
     def _wait_fields(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
         """Return the ``when`` and ``within`` of a step that waits for a leader, or for a working quorum."""
         outage = _step_with_tag(step.spares, steps)
-        conditions: list[Mapping[str, Any]] = [self.service] if outage and step.cue == "service" else []
+        conditions: list[Mapping[str, Any]] = []
+        if outage and step.cue == "service" and self.service:
+            conditions.append(self.service)
         if step.role and not _step_with_tag(step.same_as, steps):
             conditions.append({"is": "leader", "share": "any", **self._but_deposed(step, outage)})
         if not conditions:

@@ -79,7 +79,9 @@ def _symptom(violation: ExpectationVerdict, cause: Cause, faults: Collection[Fau
     # The expectation's reason describes all its causes, so it must not be used if they are reported apart.
     is_mixed = len(violation.causes) > 1 and failure_rank(violation.causes) < LIVENESS
     reason = (cause.reason if is_mixed else "") or violation.reason
-    group = "" if is_safety else violation.name
+    # The name of a standard recovery ends with its last step, which varies between trials.
+    name = violation.name.partition(" (")[0] if violation.standard else violation.name
+    group = "" if is_safety else name
     output = re.sub(r"\w*\d\w*", "#", cause.output)
     condition = cause.fact if cause.condition == BOUND else cause.condition
     kinds: list[str] = []
@@ -114,7 +116,7 @@ def _workloads(scenario: Scenario, journal: Iterable[Event]) -> tuple[Mapping[st
 def _loss_symptoms(load: WorkloadHistory, scenario: Scenario, zero: float) -> Iterator[Symptom]:
     """Tell apart the writes that are lost, those with a wrong value, and those that only a minority lacks."""
     stakes = {node.name: node.stake for node in nodes_of(scenario.network)}
-    quorum = scenario.network.quorum if "quorum" in scenario.resolved["network"] else 1 / 2
+    quorum = scenario.network.quorum if scenario.network.has_quorum else 1 / 2
     losses = missing(load)
     wrong = list(affected_writes(load, losses.wrong))
     wrong_keys, complete_readers = {write.key for write in wrong}, {*load.running_readers} - {*losses.unread}

@@ -49,7 +49,7 @@ def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] =
     return (
         all_expectations_held
         and has_only_fault_gaps(verdict.gaps, verdict.reasons, unverified)
-        and not verdict.incidents
+        and all(incident.waived for incident in verdict.incidents)
         and verified >= max(1, MIN_VERIFIED * counted_faults)
     )
 

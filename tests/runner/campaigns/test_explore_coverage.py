@@ -92,7 +92,7 @@ def test_every_kind_of_fault_gets_a_turn_in_a_time_budget_of_sixteen_schedules(s
 def test_a_trial_tolerates_short_gaps_unless_the_scenario_sets_its_own_limit():
     network = store(f"{AFTER}, {{always: no_crash}}, {{always: up, missing: 1%}}")
     trial = load(trial_text(network, [{"at": "0s", "restart": "n1"}], 1)).scenario
-    assert [e.missing for e in trial.expect] == [0, 0.1, 0.01, 0.1]
+    assert [e.missing for e in trial.explicit] == [0, 0.1, 0.01]
 
 
 @pytest.mark.parametrize(("kind", "is_dropped"), [("pause", False), ("clock", True)])

@@ -11,8 +11,7 @@ import pytest
 
 from faults.agent.storage import power
 from runner.campaigns.explore import investigation, search
-from runner.campaigns.explore.availability import availability_of
-from runner.campaigns.explore.documents import plan_timeline, with_timeline
+from runner.campaigns.explore.documents import plan_timeline
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.hazards import cuts_power
 from runner.campaigns.explore.inputs import load_space
@@ -37,24 +36,6 @@ workload: {workload}
 timeline: [{{at: 0s, for: 1s, kill: n1, name: crash}}]
 expect: [{expect}]
 """).scenario
-
-
-@pytest.mark.parametrize(
-    ("change", "expected"),
-    [
-        ({}, (30.0, None, False)),
-        ({"expect": "{after: faults, within: 8s, that: up}"}, (8.0, None, False)),
-        ({"expect": "{after: faults, within: 90s, that: {progress: height}}"}, (90.0, "height", False)),
-        ({"expect": AFTER + ", {always: {available: 7s}}"}, (7.0, None, True)),
-        ({"expect": AFTER + ", {during: crash, that: {available: 7s}}"}, (7.0, None, False)),
-        ({"quorum": ""}, None),
-        ({"workload": "{send: etcd, to: n1}"}, None),
-    ],
-)
-def test_search_derives_its_availability_expectation_from_the_expectations_of_the_scenario(change, expected):
-    scenario = store(**change)
-    assert availability_of(scenario) == expected
-    assert str(with_timeline(scenario, [])["expect"]).count("'available'") == bool(expected)
 
 
 @pytest.fixture
