@@ -54,7 +54,7 @@ from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, Exp
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario, That
 from runner.scenario.standard_checks import RECOVERY, bind, standard_checks
-from runner.scenario.windows import DEADLINE_UNIT, HOLD_S, within_and_hold
+from runner.scenario.windows import HOLD_S, within_and_hold
 
 
 @dataclass
@@ -213,8 +213,7 @@ def _as_run(scenario: Scenario, index: JournalIndex) -> tuple[Scenario, Mapping[
     """Return the scenario with the standard checks that the run has derived, and its protocol units."""
     scenario = bind(scenario, index.derived)
     units = {**scenario.network.units, **(index.header.get("units") or {})}
-    if scenario.network.has_deadline_unit:
-        units[DEADLINE_UNIT] = scenario.network.units[DEADLINE_UNIT]
+    units |= {unit: scenario.network.units[unit] for unit in scenario.network.standard_units}
     return scenario, units
 
 

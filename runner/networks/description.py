@@ -376,8 +376,8 @@ class Network:
     """Whether ``quorum`` is declared by the network or a preset, rather than assumed."""
     recovery: Duration | None = field(default=None, kw_only=True)
     waive: tuple[Waiver, ...] = field(default=(), kw_only=True)
-    has_deadline_unit: bool = field(default=False, kw_only=True)
-    """Whether the unit ``deadline`` stands for the recovery deadline."""
+    standard_units: tuple[str, ...] = field(default=(), kw_only=True)
+    """The units whose length comes from the standard checks."""
 
     @property
     def replaces_nodes(self) -> bool:

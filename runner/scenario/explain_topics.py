@@ -231,7 +231,8 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "network, or in the scenario, which takes precedence.\n\nThe default is the longest of: the "
         "preset's deadline, or else 90 s; six times the longest normal pause between blocks; and an explicit "
         "``ready.within``. A healthy trial continues once the checks have held for about 5 s. The duration "
-        "unit ``deadline`` has the deadline's length.",
+        "unit ``deadline`` has the deadline's length. The unit ``failover`` is the longest time for which a "
+        "healthy quorum may be out of service during a fault.",
         ("recovery: 45s", "recovery: 4 epochs", "for: 0.5 deadlines"),
     ),
     "leak": (

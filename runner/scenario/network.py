@@ -38,7 +38,7 @@ from runner.scenario.request_steps import read_operations
 from runner.scenario.setup_steps import read_setup
 from runner.scenario.top_level import StandardFields
 from runner.scenario.topology import read_topology
-from runner.scenario.windows import DEADLINE_S, DEADLINE_UNIT
+from runner.scenario.windows import STANDARD_UNITS
 
 NETWORK_KEYS = (
     "driver",
@@ -124,9 +124,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     preset_quorum = next(filter(None, preset_quorums), None) if context.format > 1 else None
     quorum = preset_quorum if preset_quorum and "quorum" not in raw else _read_quorum(raw, loc, context)
     standard = read_standard_fields(raw, loc, context)
-    has_deadline_unit = context.format > 1 and DEADLINE_UNIT not in units
-    if has_deadline_unit:
-        units[DEADLINE_UNIT] = DEADLINE_S  # until the standard checks are expanded
+    standard_units = tuple(unit for unit in STANDARD_UNITS if context.format > 1 and unit not in units)
+    units.update({unit: STANDARD_UNITS[unit] for unit in standard_units})
     links = read_links(raw.get("links"), (*loc, "links"), context)
     udp = _read_udp(raw.get("udp"), (*loc, "udp"), groups, context)
     operations = read_operations(raw.get("operations"), (*loc, "operations"), context)
@@ -158,7 +157,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             has_quorum="quorum" in raw or preset_quorum is not None,
             recovery=standard.recovery,
             waive=tuple(standard.waive or ()),
-            has_deadline_unit=has_deadline_unit,
+            standard_units=standard_units,
         )
         _check_whole_network(network, groups, loc, context, all_nodes_known=complete)
     topology = read_topology(raw, loc, network, context)
@@ -181,7 +180,7 @@ def read_standard_fields(raw: Mapping[str, Any], loc: Loc, context: Context) -> 
     fields = validate_model(StandardFields, own, loc, context.report) or StandardFields()
     if recovery := fields.recovery:
         context.mention("duration", recovery, (*loc, "recovery"))
-        if recovery.value <= 0 or recovery.unit.removesuffix("s") == DEADLINE_UNIT:
+        if recovery.value <= 0 or recovery.unit.removesuffix("s") in STANDARD_UNITS:
             context.report.add((*loc, "recovery"), f"'recovery' must be a time such as 30s, not {recovery}")
     for index, waiver in enumerate(fields.waive or ()):
         waiver_loc = (*loc, "waive", index) if isinstance(own["waive"], list) else (*loc, "waive")

@@ -21,7 +21,7 @@ from runner.records.standard_checks import AppliedWaiver, Derived, NotChecked
 from runner.scenario.model import All, Expectation, Group, Named, Network, Observe, Scenario
 from runner.scenario.observe import facts_of, points_in, protocols_of, queries_of
 from runner.scenario.waivers import covers, is_lasting, remaining, waivers_of
-from runner.scenario.windows import BEFORE_WITHIN_S, DEADLINE_S, DEADLINE_UNIT, within_and_hold
+from runner.scenario.windows import BEFORE_WITHIN_S, DEADLINE_S, within_and_hold
 from runner.workload.config import Workload
 
 STEADY, RECOVERY = "steady state", "full recovery"
@@ -81,12 +81,13 @@ class StandardChecks:
 
 def bind(scenario: Scenario, derived: Derived) -> Scenario:
     """Return the scenario with its standard checks, adapted to what the steady state showed."""
-    if not (scenario.standard or scenario.network.has_deadline_unit):
+    if not (scenario.standard or scenario.network.standard_units):
         return scenario
     scenario = replace(scenario, derived=derived)
     checks, network = standard_checks(scenario), scenario.network
-    if network.has_deadline_unit:
-        network = replace(network, units={**network.units, DEADLINE_UNIT: checks.deadline.seconds})
+    lengths = {"deadline": checks.deadline.seconds, "failover": checks.deadline.outage_s}
+    units = {**network.units, **{unit: lengths[unit] for unit in network.standard_units}}
+    network = replace(network, units=units)
     return replace(scenario, network=network, expect=(*scenario.explicit, *checks.expectations))
 
 

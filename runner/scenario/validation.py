@@ -164,7 +164,7 @@ class Checker:
             recovery=fields.recovery,
             waive=tuple(fields.waive or ()),
         )
-        if not (checks or scenario.network.has_deadline_unit):
+        if not (checks or scenario.network.standard_units):
             return scenario
         from runner.scenario.standard_checks import bind  # the predicates are slow to import
 

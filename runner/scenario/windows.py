@@ -18,7 +18,8 @@ BEFORE_WITHIN_S = 60.0
 """The default timeout for reaching the steady state."""
 DEADLINE_S = 90.0
 """The recovery deadline of a network whose presets give none."""
-DEADLINE_UNIT = "deadline"
+STANDARD_UNITS = {"deadline": DEADLINE_S, "failover": DEADLINE_S / 3}
+"""The duration units of format 2, with their lengths until the standard checks are expanded."""
 CHECK_WITHIN_S = 2.0
 """The time that ``Network.expect`` allows after the call if no ``within`` is given."""
 

@@ -3,4 +3,4 @@ name: partition-halves
 about: Split the network into two sides that are as equal as possible.
 network: network.yaml
 timeline:
-  - {for: 0.5 deadlines, partition: {shape: halves, by: stake}, name: split}
+  - {for: 1.5 failovers, partition: {shape: halves, by: stake}, name: split}

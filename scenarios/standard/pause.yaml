@@ -3,4 +3,4 @@ name: pause
 about: Freeze one node. The gate narrows the choice to the leader, if a fact names it.
 network: network.yaml
 timeline:
-  - {for: 0.5 deadlines, pause: {pick: 1}, name: pause}
+  - {for: 1.5 failovers, pause: {pick: 1}, name: pause}
