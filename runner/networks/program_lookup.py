@@ -44,7 +44,8 @@ def missing(network: Network, folder: Path) -> list[str]:
             messages.append(f"'{program}' is not installed; to install it: {install_hint}")
     for program, purpose in _initial_programs(network):
         if program not in needs and shutil.which(program, path=path()) is None:
-            messages.append(f"'{program}' was not found in PATH, but {purpose}")
+            hint = "; make each argument an item of the list" if " " in program else ""
+            messages.append(f"'{program}' was not found in PATH, but {purpose}{hint}")
     return messages
 
 

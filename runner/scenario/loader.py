@@ -17,6 +17,7 @@ from runner.networks.base import Missing
 from runner.scenario import discovery, overrides, parameters, yaml_parser
 from runner.scenario.chaostoolkit_settings import is_toolkit_syntax
 from runner.scenario.model import Network, Scenario
+from runner.scenario.nesting import nesting_hint
 from runner.scenario.problems import Loc, Position, Problem, Report, sort_problems, typo_hint_at
 from runner.scenario.validation import RESOLVED, Checker
 
@@ -174,7 +175,9 @@ def _check(
     lookups are appended to ``notes``.
     """
     document = assembly.document
-    report = Report(document.where, found=document.problems, notes=[] if notes is None else notes)
+    report = Report(
+        document.where, found=document.problems, notes=[] if notes is None else notes, misplaced=nesting_hint
+    )
     # The parser has already reported some positions. Marking them as settled suppresses follow-on errors.
     report.settled.update(
         Position(problem.file, problem.line, problem.column) for problem in document.problems

@@ -243,7 +243,9 @@ def _check_keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context)
             continue
         owners = driver_settings.drivers_with_key(key)
         if not owners:
-            hint = nearest_or_all(key, known_keys, limit=len(known_keys))
+            hint = context.report.misplaced((*loc, key)) or nearest_or_all(
+                key, known_keys, limit=len(known_keys)
+            )
             context.report.add((*loc, key), f"unknown key '{key}' in the network{hint}", key=True)
         elif driver in DRIVERS:  # an unknown driver has been reported already
             message = f"'{key}' belongs to driver {' and '.join(owners)}, not to {driver}"

@@ -12,6 +12,8 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
+from runner.scenario.synonyms import synonym_among
+
 MAX_CANDIDATES = 200
 """The maximum number of candidates compared for a spelling suggestion."""
 
@@ -57,6 +59,8 @@ class Report:
     """Positions at which follow-on errors are suppressed."""
     notes: list[str] = field(default_factory=list)
     """Results of external inventory lookups, shown to the user before any host is touched."""
+    misplaced: Callable[[Loc], str] = field(default=lambda loc: "", kw_only=True)
+    """Returns a hint if an unknown key is valid at an adjacent level."""
 
     def add(self, loc: Loc, message: str, *, key: bool = False, settle: bool = False) -> None:
         """Record a problem with the value or key at ``loc``. ``settle`` suppresses follow-on errors."""
@@ -65,7 +69,6 @@ class Report:
             return
         if settle:
             self.settled.add(position)
-        # Index the problem by source position (``positions``) and by document path (``document_paths``).
         self.positions.add(position)
         self.document_paths.add(loc)
         # ``note`` returns a hint for the value, such as the parameter that supplied it.
@@ -80,17 +83,11 @@ class Report:
         return self.where(loc, True)
 
     def found_within(self, loc: Loc) -> bool:
-        """Return whether a problem was reported at or below ``loc``.
-
-        ``document_paths`` has the document paths of all reported problems.
-        """
+        """Return whether a problem was reported at or below ``loc``."""
         return any(reported[: len(loc)] == loc for reported in self.document_paths)
 
     def found_at(self, loc: Loc) -> bool:
-        """Return whether a problem was reported for the key or the value at ``loc``.
-
-        ``positions`` has the source positions of all reported problems.
-        """
+        """Return whether a problem was reported for the key or the value at ``loc``."""
         return not self.positions.isdisjoint((self.key_position(loc), self.value_position(loc)))
 
 
@@ -101,8 +98,10 @@ def spelling_hint(word: str, known: Iterable[str]) -> str:
 
 
 def closest_name(word: str, known: Iterable[str]) -> str:
-    """Return the known name that is most similar to ``word``, or an empty string if none is."""
+    """Return the known name that is closest to ``word`` in meaning or else in spelling, or ""."""
     names = list(known)
+    if synonym := synonym_among(str(word), names):
+        return synonym
     # Comparing is slow, so a long list is reduced to names with the same first letter.
     if len(names) > MAX_CANDIDATES:
         names = [name for name in names if name[:1] == word[:1].lower()][:MAX_CANDIDATES]
@@ -118,10 +117,7 @@ def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
     ``written`` has the keys in the document, and ``known`` the valid keys.
     """
     names = list(known)
-    return any(
-        written_key not in names and difflib.get_close_matches(written_key, names, n=1, cutoff=0.6) == [key]
-        for written_key in written
-    )
+    return any(one not in names and closest_name(one, names) == key for one in written)
 
 
 def nearest_or_all(word: str, known: Iterable[str], *, limit: int = 12) -> str:

@@ -6,21 +6,28 @@ rules are in the models and the checking modules.
 
 from __future__ import annotations
 
+import json
 import re
+import shlex
 import typing
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from copy import deepcopy
 from typing import Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
 
 from faults.fields import format_value
 from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all, spelling_hint
+from runner.scenario.synonyms import synonym_among
 
 Model = TypeVar("Model", bound=BaseModel)
 
 
 LEGACY = re.compile(r"(?:yes|no|on|off|y|n)\Z", re.IGNORECASE)
+_NUMBER = re.compile(r"[-+]?\d{1,30}(?:\.\d+)?")
+_COMMAND_KEYS = frozenset({"run", "command", "program"})
+_MAX_RETRIED_ERRORS = 20
 _EXPECTED = {
     "bool_type": "true or false",
     "bool_parsing": "true or false",
@@ -103,7 +110,11 @@ def _report_errors(
             ):
                 continue
             with_missing_fields.add(loc + path)
-        path, is_key, message = _locate_problem(cls, detail, raw, path, subject)
+        path, is_key, message = _locate_problem(
+            cls, detail, raw, path, subject, report.misplaced(loc + path) if path else ""
+        )
+        if error.error_count() <= _MAX_RETRIED_ERRORS and not is_key and _is_valid_unquoted(cls, raw, path):
+            message = quoted_number(_value_at(raw, path))
         by_loc.setdefault((loc + path, is_key), []).append(message)
     for (error_loc, is_key), messages in by_loc.items():
         # Several messages for one value are the alternatives of a union, unless fields are missing.
@@ -112,12 +123,40 @@ def _report_errors(
     return invalid_keys
 
 
-def _unknown_key(name: str, known: list[str], subject: str) -> str:
-    return f"unknown key '{name}'" + (f" in {subject}" if subject else "") + nearest_or_all(name, known)
+def quoted_number(value: Any) -> str:
+    """Return the message for a number that was written as text."""
+    return f"{format_value(value)} is text: write the number without quotes"
+
+
+def _is_valid_unquoted(cls: type[BaseModel], raw: Any, path: Loc) -> bool:
+    text = _value_at(raw, path)
+    if not (path and isinstance(text, str) and _NUMBER.fullmatch(text)):
+        return False
+    unquoted = deepcopy(raw)
+    _value_at(unquoted, path[:-1])[path[-1]] = float(text) if "." in text else int(text)
+    try:
+        cls.model_validate(unquoted)
+    except ValidationError as error:
+        return all(_document_path(unquoted, detail["loc"]) != path for detail in error.errors())
+    return True
+
+
+def _as_arguments(command: str) -> str:
+    arguments = ["sh", "-c", command]
+    if not re.search(r"[|&;<>`\n]|\$\(|^\w+=", command.strip()):
+        with suppress(ValueError):
+            arguments = shlex.split(command)
+    plain = re.compile(r"-*[\w$./][\w$./=:@+-]*(?<!:)")
+    return f"[{', '.join(one if plain.fullmatch(one) else json.dumps(one) for one in arguments)}]"
+
+
+def _unknown_key(name: str, known: list[str], subject: str, misplaced: str = "") -> str:
+    hint = misplaced if misplaced and not synonym_among(name, known) else nearest_or_all(name, known)
+    return f"unknown key '{name}'" + (f" in {subject}" if subject else "") + hint
 
 
 def _locate_problem(
-    cls: type[BaseModel], detail: Any, raw: Any, path: Loc, subject: str
+    cls: type[BaseModel], detail: Any, raw: Any, path: Loc, subject: str, misplaced: str
 ) -> tuple[Loc, bool, str]:
     """Return (document path, whether it points at a key, message) for the pydantic error ``detail``.
 
@@ -125,7 +164,11 @@ def _locate_problem(
     """
     kind, error_loc = detail["type"], detail["loc"]
     if kind == "extra_forbidden":
-        return path, True, _unknown_key(str(error_loc[-1]), _allowed_keys(cls, error_loc[:-1]), subject)
+        return (
+            path,
+            True,
+            _unknown_key(str(error_loc[-1]), _allowed_keys(cls, error_loc[:-1]), subject, misplaced),
+        )
     if kind == "missing":
         return path, False, _missing_message(cls, error_loc, subject)
     if kind == "union_tag_not_found":
@@ -185,6 +228,10 @@ def _format_error(detail: Any) -> str:
             hint = _legacy_boolean_hint(value)
         elif expected == "text" and isinstance(value, int | float):
             hint = " (put it in quotes)"
+        elif expected == "a list" and isinstance(value, str) and _COMMAND_KEYS.intersection(detail["loc"]):
+            hint = (
+                f" of arguments: write {_as_arguments(value if 0 < len(value) < 400 else 'PROGRAM ARGUMENT')}"
+            )
         return f"{format_value(value)} is not {expected}{hint}"
     if kind == "literal_error":
         expected = str(context.get("expected", ""))
@@ -333,8 +380,8 @@ def _coercion_errors(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[Loc
         elif isinstance(value, int | float) and isinstance(raw_value, bool):
             yield field_loc, f"{format_value(raw_value)} is not a number"
         elif isinstance(value, int | float) and isinstance(raw_value, str):
-            if re.fullmatch(r"[-+]?\d+(?:\.\d+)?", raw_value):
-                yield field_loc, f"{format_value(raw_value)} is text: write the number without quotes"
+            if _NUMBER.fullmatch(raw_value):
+                yield field_loc, quoted_number(raw_value)
         elif isinstance(value, BaseModel):
             yield from _coercion_errors(value, raw_value, field_loc)
         elif isinstance(value, list) and isinstance(raw_value, list):

@@ -17,6 +17,7 @@ from runner.scenario.predicates import read_condition
 from runner.scenario.problems import Loc, misspelt, nearest_or_all
 from runner.scenario.pydantic_errors import keys_of, validate_model
 from runner.scenario.request_steps import read_request
+from runner.scenario.synonyms import synonym_among
 from runner.scenario.verbatim_scalars import restore_source_text
 
 STEP_KEYS = frozenset(keys_of(StepFields))
@@ -166,6 +167,9 @@ def _unknown_fault_message(key: str, context: Context) -> str:
     if plugin_problem := context.plugins.problem(catalogue(), key):
         return plugin_problem
     hint = "; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)
+    owner = next((kind for kind in ("kill", "link", *context.faults) if _is_field(kind, key, context)), "")
+    if owner and key not in (*_ACTIVITY, *Targets.model_fields) and not synonym_among(key, names):
+        hint = f"; did you mean '{owner}', with the field '{key}'?"
     return f"'{key}' is not a known fault or step field{hint}"
 
 

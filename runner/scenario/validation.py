@@ -35,7 +35,7 @@ from runner.scenario.parse_context import Context
 from runner.scenario.plugin_usage import PluginUsage
 from runner.scenario.predicates import read_condition
 from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all
-from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.pydantic_errors import quoted_number, validate_model
 from runner.scenario.steps import ParsedStep, read_step
 from runner.scenario.sweep import read_sweep
 from runner.scenario.target_checks import check_choices, node_infos
@@ -175,6 +175,8 @@ class Checker:
         version = self.data.get("seatrial")
         if "seatrial" not in self.data and not misspelt("seatrial", self.data, TOP_KEYS):
             self.report.add((), "'seatrial: 2' is missing: add it to declare the scenario format version")
+        elif version in map(str, FORMATS):
+            self.report.add(("seatrial",), quoted_number(version))
         elif "seatrial" in self.data and (version not in FORMATS or isinstance(version, bool)):
             self.report.add(
                 ("seatrial",),
@@ -186,7 +188,7 @@ class Checker:
             )
         for key in self.data:
             if key not in TOP_KEYS:
-                hint = nearest_or_all(key, TOP_KEYS, limit=len(TOP_KEYS))
+                hint = self.report.misplaced((key,)) or nearest_or_all(key, TOP_KEYS, limit=len(TOP_KEYS))
                 self.report.add((key,), f"unknown key '{key}'{hint}", key=True)
         self.context.free_text(("about",))
         simple_keys = TopFields.model_fields.keys() - StandardFields.model_fields.keys()

@@ -436,6 +436,12 @@ def _syntax_problem(error: yaml.YAMLError, lines: list[str], file: str) -> Probl
             remedy = f"a colon needs a space after it: write '{joined[1]}: {joined[2][:40]}'"
             return Problem(file, number, text.index(":") + 1, f"invalid YAML: {remedy}")
 
+    if "mapping values" in detail and (key := re.fullmatch(r"( +)(?:- +)?([\w.-]+) *", line[: mark.column])):
+        remedy = f"'{key[2]}' is indented too far: align it with its siblings"
+        if re.fullmatch(r"[ -]*[\w.-]+ *", context_lines[0]):
+            return Problem(file, first_line + 1, len(context_lines[0]) + 1, "invalid YAML: a key without ':'")
+        return Problem(file, mark.line + 1, len(key[1]) + 1, f"invalid YAML: {remedy}")
+
     # Otherwise report the parser's own message, in plainer words if there are any.
     message = next((plain for part, plain in _SYNTAX_MESSAGES if part in detail), detail)
     if context_mark and any(re.search(r"\s#", text) for text in context_lines):
