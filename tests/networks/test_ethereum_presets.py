@@ -1,6 +1,7 @@
 """The Ethereum presets read the recorded responses of one participant: Prysm 7.1.6 and geth 1.17.5."""
 
 import json
+import re
 from pathlib import Path
 from unittest.mock import MagicMock
 
@@ -100,3 +101,17 @@ def test_probe_accepts_a_geth_response_without_the_total_difficulty_field():
     (exchange,) = ObserverProbe(client, {}).exchanges(["el1"])
     assert "totalDifficulty" not in body
     assert exchange.ok
+
+
+@pytest.mark.parametrize(("tip", "heights"), [(0, {"0x0"}), (2, {"0x1", "0x2"})])
+def test_probe_asks_for_no_block_above_the_tip(tip, heights):
+    spec = next(query for query in preset("geth").queries if "$height" in str(query.params))
+    query = NodeQuery("el1", "el1", observer_of(spec, Group("nodes", ())), spec=spec, height_fact="head")
+    client = MagicMock()
+    client.live.watch.facts.return_value = {"el1": {"head": [tip, "0xab"]}}
+    client.live.observation.queries_of.return_value = [
+        (query, entry_without_credentials(query, 0.5, "", str))
+    ]
+    client.fetch.side_effect = lambda requests: [{"status": 0, "why": "timeout"} for _ in requests]
+    ObserverProbe(client, {}).exchanges(["el1"])
+    assert set(re.findall(r"0x\d+", str(client.fetch.call_args_list))) == heights

@@ -58,3 +58,11 @@ def test_probe_explains_scenario_mistakes_without_revealing_credentials(scenario
     assert "the write was not found within 1 s: status 404" in done.out
     assert "denied Bearer ***" in done.out
     assert SECRET[-8:] not in str(done)
+
+
+@pytest.mark.parametrize(("timeout", "code"), [("8s", 0), ("500ms", 1)])
+def test_probe_waits_for_a_slow_response_as_long_as_the_query_allows(scenario, timeout, code):
+    observe = f"\n  observe: {{http: /status, timeout: {timeout}, facts: {{height: height}}}}\n"
+    file = scenario(observe, network=mock_node.nodes("slow=1.5", count=1))
+    done = seatrial("probe", str(file), "--wait", "5s", within_s=280)
+    assert done.code == code, done

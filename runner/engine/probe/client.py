@@ -39,10 +39,13 @@ class ProbeClient:
         return reply
 
     def fetch(self, queries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
-        """Send queries to nodes concurrently, and return their replies in the same order."""
+        """Send queries to nodes, each with its timeout, and return their replies in the same order."""
         requests = [{**query, "key": str(index)} for index, query in enumerate(queries)]
-        longest_s = max((query.get("timeout", 0.0) for query in queries), default=0.0)
-        replies = self.request("fetch", longest_s, gets=requests) if requests else {}
+        replies: dict[str, Mapping[str, Any]] = {}
+        for timeout_s in dict.fromkeys(request.get("timeout") for request in requests):
+            batch = [request for request in requests if request.get("timeout") == timeout_s]
+            limit = {"timeout": timeout_s} if timeout_s else {}
+            replies |= self.request("fetch", timeout_s or 0.0, gets=batch, **limit)
         return [
             replies.get(request["key"]) or {"status": 0, "why": "its host is unreachable"}
             for request in requests

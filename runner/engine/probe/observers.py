@@ -49,7 +49,7 @@ class ObserverProbe:
         return _without_facts_provided_elsewhere(exchanges)
 
     def _height(self, query: NodeQuery, blocks_back: int) -> int:
-        """Return the block height to query: ``blocks_back`` below the node's tip, but at least 1.
+        """Return the block height to query: ``blocks_back`` below the node's tip, and 0 only at genesis.
 
         If no tip has been sampled, successive attempts query the heights 1, 2, 3 and so on instead.
         """
@@ -57,7 +57,7 @@ class ObserverProbe:
         # The tip is the sampled [height, hash] of the query's own fact, or else the fact ``height``.
         block = facts.get(query.height_fact or "")
         tip = block[0] if isinstance(block, list | tuple) else facts.get("height")
-        return max(1, tip - blocks_back) if isinstance(tip, int) else 1 + blocks_back
+        return max(min(tip, 1), tip - blocks_back) if isinstance(tip, int) else 1 + blocks_back
 
     def _send(
         self, queries: Sequence[tuple[NodeQuery, Mapping[str, Any], int | None]]
