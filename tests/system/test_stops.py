@@ -101,3 +101,26 @@ def test_an_interrupted_run_does_not_leave_an_existing_node_stopping(trial, tmp_
     assert (result.code, [stop["outcome"] for stop in result.verdict["stops"]]) == (4, ["interrupted"])
     assert left
     assert stopping not in left
+
+
+@pytest.mark.core("panic")
+@pytest.mark.lab
+@pytest.mark.parametrize(
+    ("handler", "outcome"),
+    [("echo panic: closed; exit 2", "violated"), ("exit 0", "held")],
+    ids=["panic", "clean"],
+)
+def test_format_2_judges_the_stop_of_a_version_that_no_step_stops(trial, tmp_path, handler, outcome):
+    old, new = (
+        ["sh", "-c", f"trap '{one}' TERM; echo ready; sleep {n} & wait"]
+        for one, n in (("exit 0", 3600), (handler, 3601))
+    )
+    group = {"group": "a", "run": old, "versions": {"new": {"run": new}}}
+    _, verdict = run_locally(
+        trial, tmp_path, [group], seatrial=2, timeline=[{"upgrade": {"to": "new"}}], expect=[]
+    )
+    assert verdict["verdict"] == outcome
+    assert [stop["outcome"] for stop in verdict["stops"]] == [
+        "clean",
+        "clean" if outcome == "held" else "crashed",
+    ]

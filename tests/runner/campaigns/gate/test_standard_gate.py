@@ -1,0 +1,62 @@
+"""A gate in format 2 refuses damage, and the standard gate adapts to its network."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from runner.campaigns.gate.decision import decide
+from runner.campaigns.gate.gate_file import read_gate
+from runner.records.blind_spots import Incident
+from runner.scenario import load
+from runner.scenario.standard_checks import deadline_of
+from tests.runner.campaigns.builders import gate, results
+
+STANDARD = Path(__file__).parents[4] / "scenarios/standard"
+CONFLICT = (Incident("conflict", 3.0, ("n1", "n2"), "two blocks at height 7"),)
+
+
+def network_file(folder, nodes, **keys):
+    (file := folder / "network.yaml").write_text(
+        json.dumps({"driver": "local", "nodes": {"run": ["true"], **nodes}, **keys})
+    )
+    return file
+
+
+@pytest.mark.parametrize("mark", "+-?")
+@pytest.mark.parametrize(("format", "answer"), [(1, "launch"), (2, "do not launch")])
+def test_no_allowance_excuses_damage(mark, format, answer):
+    trials = [*results("s", mark, damage=CONFLICT), *results("s", "++", first=2)]
+    assert decide(gate(("s", 2), held="1/2", inconclusive=1, format=format), trials).answer == answer
+
+
+def test_a_network_that_did_no_work_is_not_launched():
+    assert decide(gate("s", format=2), results("s", "+", is_idle=True)).answer == "cannot tell"
+
+
+def test_each_declared_version_is_tried_and_the_leader_is_paused(tmp_path):
+    nodes = {"count": 3, "versions": {"b": {"run": ["b"]}, "c": {"run": ["c"]}}}
+    standard = read_gate(STANDARD / "gate.yaml", network=network_file(tmp_path, nodes, observe="etcd")).gate
+    names = {series.name for series in standard.series}
+    assert names >= {"upgrade version=b", "upgrade version=c", "pause-leader", "crash-f"}
+    assert "pause-any-node" not in names
+    assert not standard.left_out
+
+
+def test_what_the_network_cannot_support_is_left_out(tmp_path):
+    standard = read_gate(STANDARD / "gate.yaml", network=network_file(tmp_path, {"count": 2})).gate
+    assert set(standard.left_out) >= {"partition-f", "partition-thirds", "crash-f", "pause-leader", "upgrade"}
+    assert {series.name for series in standard.series} >= {"crash-all", "pause-any-node", "rolling-restart"}
+
+
+def test_a_broken_network_file_is_an_error_and_no_reason_to_leave_anything_out(tmp_path):
+    loaded = read_gate(STANDARD / "gate.yaml", network=network_file(tmp_path, {"cuont": 3}))
+    assert loaded.gate is None
+
+
+@pytest.mark.parametrize("recovery", ["10s", "40s", "10m"])
+@pytest.mark.parametrize("name", ["partition-f", "crash-f", "pause", "clock-skew"])
+def test_a_fault_that_leaves_a_quorum_lasts_long_enough_to_show_an_outage(tmp_path, name, recovery):
+    network = network_file(tmp_path, {"count": 4}, recovery=recovery)
+    scenario = load(STANDARD / f"{name}.yaml", network=str(network)).scenario
+    assert scenario.timeline[0].lasting.seconds(scenario.network.units) > deadline_of(scenario).outage_s + 2

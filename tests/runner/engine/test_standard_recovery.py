@@ -1,0 +1,38 @@
+"""In format 2, the recovery paces the timeline and ends the run."""
+
+import pytest
+
+from runner.scenario.standard_checks import HOLD_S
+from tests.builders.simulated_engine import simulated_run
+
+SPLITS = [{"for": "4s", "partition": "halves", "name": name} for name in ("first", "second")]
+DEADLINE_S = 40
+WAIVER = {"check": "agree", "fact": "state", "reason": "the simulated nodes have none"}
+SCENARIO = {"seatrial": 2, "recovery": f"{DEADLINE_S}s", "timeline": SPLITS, "waive": WAIVER}
+
+
+def run_with_silence(monkeypatch, folder, silent_s):
+    """Return the times of the faults and heals, and of the end. n1 is silent after the first heal."""
+    with simulated_run(monkeypatch, folder, **SCENARIO) as run:
+
+        def watch():
+            heals = run.when("model")[1:2]
+            run.hosts.silent = frozenset(["n1"] if heals and run.clock.t < heals[0] + silent_s else [])
+            run.clock.at(run.clock.t + 0.25, watch)
+
+        watch()
+        run.end()
+        return run.when("model"), run.when("end")[0]
+
+
+@pytest.mark.parametrize("silent_s", [0, 15])
+def test_a_step_follows_the_recovery_and_nothing_waits_for_the_deadline(monkeypatch, tmp_path, silent_s):
+    (_, healed, second, last_heal, *_), end = run_with_silence(monkeypatch, tmp_path, silent_s)
+    assert silent_s + HOLD_S <= second - healed < silent_s + 2 * HOLD_S
+    assert HOLD_S <= end - last_heal < DEADLINE_S / 2
+
+
+def test_no_step_follows_a_missed_deadline(monkeypatch, tmp_path):
+    (_, healed, *later), end = run_with_silence(monkeypatch, tmp_path, 1000)
+    assert end - healed >= DEADLINE_S
+    assert not [t for t in later if t < end - 1]

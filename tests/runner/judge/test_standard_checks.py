@@ -1,0 +1,118 @@
+"""A timeline alone refuses each kind of damage, and a waiver removes only what it names."""
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.scenario import load
+from tests.builders import journals
+from tests.builders.journals import Journal, World, names
+
+NODES = names(4)
+SPLIT, HEAL, KILL, RESTART, END = 12.0, 24.0, 50.0, 53.0, 80.0
+
+
+def chain(t, *fork):
+    return journals.chain(t, *fork) | {"state": [int(t), f"s{int(t)}"]}
+
+
+def at_n1(since, facts, until=END + 1):
+    return lambda t, node: facts(t) if node == "n1" and since <= t < until else chain(t)
+
+
+def forked_head(t):
+    return chain(t) | {"head": chain(t, "x")["head"]}
+
+
+def rollback_at(t):
+    return at_n1(t, lambda t: chain(t) | {"finalized": chain(t - 5)["finalized"]}, t + 1)
+
+
+DEFECTS = {
+    "fork": (at_n1(HEAL, forked_head), "agree", "unrecovered"),
+    "stuck node": (at_n1(HEAL, lambda t: chain(HEAL)), "progress", "unrecovered"),
+    "halt": (lambda t, node: chain(min(t, RESTART)), "progress", "unrecovered"),
+    "silence": (at_n1(HEAL, lambda t: "refused"), "up", "unrecovered"),
+    "conflict": (at_n1(15, lambda t: chain(t, "x", 14), 19), "no_conflict", "conflict"),
+    "rollback": (rollback_at(18), "never_back", "rollback"),
+    "relapse": (at_n1(40, forked_head, 49), "agree", None),
+    "no failover": (lambda t, node: chain(SPLIT if SPLIT < t < HEAL else t), "available", None),
+}
+
+
+def verdict_of(facts=lambda t, node: chain(t), **keys):
+    loaded = load(
+        {
+            "seatrial": 2,
+            "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}},
+            "timeline": [
+                {"at": "2s", "for": "12s", "isolate": "n4", "name": "split"},
+                {"at": "40s", "for": "3s", "kill": "n4", "name": "crash"},
+            ],
+            **keys,
+        }
+    )
+    assert not loaded.problems
+    world = World(NODES, lambda t, node: "refused" if node == "n4" and KILL < t < RESTART else facts(t, node))
+    journal = Journal(world, END).split(SPLIT, HEAL, [NODES[:3], ["n4"]]).kill(KILL, RESTART, ["n4"])
+    return judge(loaded.scenario, journal.events())
+
+
+def failed(verdict):
+    return {
+        cause.condition for one in verdict.expectations if one.verdict == "violated" for cause in one.causes
+    }
+
+
+def test_a_healthy_network_holds_and_lists_what_was_not_checked():
+    verdict = verdict_of()
+    assert verdict.verdict == "held", verdict.reasons
+    causes = {one.check: one.cause for one in verdict.not_checked}
+    assert (causes["nothing_lost"], causes["graceful_stop"]) == ("unobserved", "never_stopped")
+    assert not verdict.incidents
+
+
+@pytest.mark.parametrize("name", DEFECTS)
+def test_a_defect_violates_its_standard_check(name):
+    facts, check, _ = DEFECTS[name]
+    verdict = verdict_of(facts)
+    assert verdict.verdict == "violated"
+    assert check in failed(verdict)
+
+
+@pytest.mark.parametrize("name", [name for name, defect in DEFECTS.items() if defect[2]])
+def test_format_1_holds_but_names_the_damage(name):
+    facts, _, kind = DEFECTS[name]
+    verdict = verdict_of(facts, seatrial=1, expect=[{"always": "no_crash"}])
+    assert verdict.verdict == "held"
+    assert kind in {one.kind for one in verdict.incidents if one.is_damage}
+
+
+def test_a_lenient_expectation_removes_no_standard_check():
+    lenient = {"after": "split", "within": "10s", "that": {"agree": {"fact": "head", "but": "n1"}}}
+    assert "agree" in failed(verdict_of(DEFECTS["fork"][0], expect=[lenient]))
+
+
+@pytest.mark.parametrize(("deadline", "outcome"), [("15s", "held"), ("4s", "violated")])
+def test_recovery_sets_the_deadline(deadline, outcome):
+    assert verdict_of(at_n1(HEAL, forked_head, HEAL + 9), recovery=deadline).verdict == outcome
+
+
+@pytest.mark.parametrize(
+    ("scope", "t", "outcome"),
+    [
+        ({}, 18, "held"),
+        ({"nodes": "n1"}, 18, "held"),
+        ({"nodes": "n2"}, 18, "violated"),
+        ({"steps": "split"}, 18, "held"),
+        ({"steps": "split"}, 51, "violated"),
+        ({"steps": "kill"}, 51, "held"),
+        ({"steps": "kill"}, 18, "violated"),
+        ({"check": "no_conflict"}, 18, "violated"),
+        ({"fact": "height"}, 18, "violated"),
+    ],
+)
+def test_a_waiver_covers_only_its_check_nodes_and_steps(scope, t, outcome):
+    verdict = verdict_of(rollback_at(t), waive={"check": "never_back", "reason": "by design", **scope})
+    assert verdict.verdict == outcome, verdict.reasons
+    assert [one.reason for one in verdict.waivers] == ["by design"]
+    assert outcome == "violated" or not any(one.is_damage for one in verdict.incidents)
