@@ -175,7 +175,7 @@ class Checker:
         version = self.data.get("seatrial")
         if "seatrial" not in self.data and not misspelt("seatrial", self.data, TOP_KEYS):
             self.report.add((), "'seatrial: 2' is missing: add it to declare the scenario format version")
-        elif version in map(str, FORMATS):
+        elif version in [str(one) for one in FORMATS]:
             self.report.add(("seatrial",), quoted_number(version))
         elif "seatrial" in self.data and (version not in FORMATS or isinstance(version, bool)):
             self.report.add(
