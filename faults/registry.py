@@ -103,10 +103,17 @@ class LazyRegistry(Mapping[str, Class]):
     ``known`` is the mapping in which classes register, including classes from other packages. Any lookup
     imports all modules that declare a duplicate name, so that registration reports the conflict. With
     ``literal``, every name appears in a class header, so looking up an unknown name imports nothing.
+    With ``nested``, the subpackages are searched too.
     """
 
     def __init__(
-        self, package: str, keyword: str, known: Mapping[str, Class], *, literal: bool = False
+        self,
+        package: str,
+        keyword: str,
+        known: Mapping[str, Class],
+        *,
+        literal: bool = False,
+        nested: bool = False,
     ) -> None:
         """Store the settings without importing anything.
 
@@ -114,7 +121,7 @@ class LazyRegistry(Mapping[str, Class]):
         every name appears in a class header, so an unknown name is rejected without importing all modules.
         """
         self._package, self._keyword, self._known = package, keyword, known
-        self._literal = literal
+        self._literal, self._nested = literal, nested
 
     def __getitem__(self, name: str) -> Class:
         """Return the class with this name, importing as few modules as possible. Raises KeyError.
@@ -141,7 +148,10 @@ class LazyRegistry(Mapping[str, Class]):
 
     @cached_property
     def _modules(self) -> list[str]:
-        return modules_of(self._package)
+        if not self._nested:
+            return modules_of(self._package)
+        modules = pkgutil.walk_packages(import_module(self._package).__path__, f"{self._package}.")
+        return [module.name for module in modules if not module.ispkg]
 
     @cached_property
     def _declaring(self) -> Mapping[str, list[str]]:
@@ -149,8 +159,9 @@ class LazyRegistry(Mapping[str, Class]):
         header = re.compile(rf"^class \w+\([^)]*\b{self._keyword} *= *[\"'](\w+)[\"']".encode(), re.MULTILINE)
         modules_by_name: dict[str, list[str]] = {}
         for module in self._modules:
+            package, _, stem = module.rpartition(".")
             try:
-                text = pkgutil.get_data(self._package, f"{module.rpartition('.')[2]}.py") or b""
+                text = pkgutil.get_data(package, f"{stem}.py") or b""
             except OSError:
                 continue
             for name in header.findall(text):

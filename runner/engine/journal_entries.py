@@ -9,12 +9,12 @@ from typing import Any
 import runner
 from faults.fault import NodeInfo
 from runner.engine.clock import RunClock
+from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.judge.state.desired_state import AppliedState
 from runner.judge.state.occurrences import Occurrence as Hit
 from runner.networks.description import Network
 from runner.plan.membership import waiting_nodes
 from runner.plan.model import Plan, PlannedOccurrence
-from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.run import Node, RunEvent, StepEvent
 from runner.records.migration.journals import REVISION
 

@@ -9,13 +9,13 @@ from faults.upgrade import Upgrade
 from runner.engine.clock import RunClock
 from runner.engine.scheduler import LEAD_S
 from runner.judge.expressions import predicates, restrict_to
+from runner.judge.findings.share import names
 from runner.judge.live import LiveJudge
+from runner.judge.observed.planned_halts import DATING_S
 from runner.plan import planner
 from runner.plan.model import Plan
-from runner.predicates.log import REPORT_LAG_S
-from runner.predicates.planned_halts import DATING_S
+from runner.predicates.logs.log import REPORT_LAG_S
 from runner.predicates.predicate import Answer
-from runner.predicates.share import names
 from runner.records.events.nodes import HaltedEvent
 from runner.records.events.writing import Write, emit
 from runner.scenario.model import Step

@@ -5,10 +5,10 @@ from __future__ import annotations
 from itertools import takewhile
 from math import inf
 
+from runner.judge.findings.finding import Answer
 from runner.judge.live import LATER_S, LiveJudge
 from runner.judge.live_recovery import LiveRecovery
 from runner.plan.model import Plan, PlannedOccurrence
-from runner.predicates.finding import Answer
 
 LATE_WINDOW_S = 5.0
 """Observation after a missed deadline. The judge opens the window later if nodes are slow to restart."""

@@ -7,8 +7,8 @@ from typing import Any
 
 from runner.judge.host_stalls import aftermath_s
 from runner.judge.live import LiveJudge
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.predicates.predicate import Answer
-from runner.predicates.visibility import RESOLUTION_S
 
 MAX_EXTENSION_S = 30.0
 

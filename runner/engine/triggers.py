@@ -17,10 +17,10 @@ from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_actio
 from runner.engine.scheduler import LEAD_S
 from runner.engine.wait_notices import WaitNotices
 from runner.judge.expressions import restrict_to
+from runner.judge.findings.finding import Answer, Finding
 from runner.judge.live import LiveJudge
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
-from runner.predicates.finding import Answer, Finding
 from runner.records.events.evidence import PostponedEvent
 from runner.records.events.run import ProgressEvent, TriggerEvent
 from runner.records.events.writing import Write, emit

@@ -10,10 +10,10 @@ from faults.agent.ports import numbers
 from faults.conditions.ports import PortCut
 from faults.model import NetworkModel
 from runner.judge.claims.link_sampling import own_effect
+from runner.judge.findings.share import names
 from runner.networks.agents.probe_routes import Pair, ProbeRoutes
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.ports import ports_of
-from runner.predicates.share import names
 
 OPEN_PORTS = (
     "declare an open or published TCP port under 'ports', or open UDP ports 9 and 19 between the hosts"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from runner.predicates.share import names
+from runner.judge.findings.share import names
 
 CLIENT_S = 30.0
 """The longest wait for a client's first response."""

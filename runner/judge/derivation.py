@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
+from runner.judge.decision import layer_split
+from runner.judge.decision.view import View
 from runner.judge.expressions import evaluate, predicates
-from runner.predicates import layer_split
-from runner.predicates.finding import Answer
-from runner.predicates.graph import adjacency
-from runner.predicates.progress import IntervalPredicate
-from runner.predicates.view import View
+from runner.judge.findings.finding import Answer
+from runner.predicates.chain.progress import IntervalPredicate
+from runner.predicates.connections.graph import adjacency
 from runner.records.standard_checks import Derived
 from runner.scenario.model import Group, Scenario
 from runner.scenario.observe import facts_of, points_in, protocols_of, queries_of

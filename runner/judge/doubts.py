@@ -6,21 +6,21 @@ from collections.abc import Sequence
 from itertools import dropwhile, pairwise
 from math import inf
 
+from runner.judge.decision.soundness import possible_results
 from runner.judge.evaluator import Evaluation
 from runner.judge.excuses import times_of
 from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, predicates
+from runner.judge.findings.finding import Answer, Finding
+from runner.judge.findings.share import parse_share
+from runner.judge.findings.spans import ALWAYS, NEVER, Span, Spans
 from runner.judge.host_stalls import REMEDY
+from runner.judge.observed.block_interval import INTERVALS
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, runs, unknown
 from runner.judge.signals import Seen, Signal
 from runner.judge.window import Track, Window
-from runner.predicates.block_interval import INTERVALS
-from runner.predicates.finding import Answer, Finding
+from runner.predicates.chain.progress import MIN_STALL_S
 from runner.predicates.predicate import Predicate
-from runner.predicates.progress import MIN_STALL_S
-from runner.predicates.share import parse_share
-from runner.predicates.soundness import possible_results
-from runner.predicates.spans import ALWAYS, NEVER, Span, Spans
-from runner.predicates.visibility import RESOLUTION_S
 from runner.scenario.model import Named, Not, That
 
 WITNESS_SHARE = 0.25

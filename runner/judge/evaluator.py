@@ -11,14 +11,14 @@ from functools import cached_property
 from math import inf
 
 from runner.judge.excuses import times_of
+from runner.judge.findings.finding import Answer
+from runner.judge.findings.spans import NEVER, Span, Spans
 from runner.judge.frame import Frame
 from runner.judge.host_stalls import HostStalls
+from runner.judge.observed.visibility import resolution_s
 from runner.judge.sample_results import EPSILON
 from runner.judge.signals import Seen, Signal
 from runner.judge.window_rules import Reading, Recovers, Recovery, Throughout, keeps_recurring, recurs_until
-from runner.predicates.finding import Answer
-from runner.predicates.spans import NEVER, Span, Spans
-from runner.predicates.visibility import resolution_s
 
 
 @dataclass(frozen=True)

@@ -10,21 +10,22 @@ from typing import Any, TypeGuard, cast
 
 from faults.bounds import absolute
 from faults.fields import Relative, Targets, has_selector
-from runner.predicates import after_fault, custom, layer_split, soundness
-from runner.predicates.bounds import examine_bound, needs_of
-from runner.predicates.builtin_facts import RESOURCE_FACTS
-from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
-from runner.predicates.logic import applicable, conjunction, negation
-from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
+from runner.judge.decision import after_fault, layer_split, soundness
+from runner.judge.decision.observations import source_of
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.judge.findings.logic import applicable, conjunction, negation
+from runner.judge.findings.share import grouped, parse_share
+from runner.judge.observed.builtin_facts import RESOURCE_FACTS
+from runner.judge.observed.node_states import State
+from runner.judge.observed.visibility import resolution_s
+from runner.predicates import custom
+from runner.predicates.connections.reported import graph_needs
+from runner.predicates.facts.bounds import examine_bound, needs_of
+from runner.predicates.facts.node_bounds import DEPTHS, examine_fact, examine_value
+from runner.predicates.facts.where import over_selections
 from runner.predicates.node_predicate import NodePredicate
-from runner.predicates.node_states import State
-from runner.predicates.observations import source_of
 from runner.predicates.predicate import Answer, Finding, Predicate
-from runner.predicates.reported import graph_needs
-from runner.predicates.share import grouped, parse_share
-from runner.predicates.view import View
-from runner.predicates.visibility import resolution_s
-from runner.predicates.where import over_selections
 from runner.records.progress_limit import ProgressLimit
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Is, Named, Not, Scenario, That

@@ -14,12 +14,12 @@ from runner.judge.doubts import expects_idleness
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import conjuncts, is_irreversible, leaves, predicates
 from runner.judge.fault_verification import Proof
+from runner.judge.findings.finding import Answer
+from runner.judge.findings.spans import Spans
 from runner.judge.recovery import Timing, timing
 from runner.judge.sample_results import EPSILON, SampleResult, without_lag
 from runner.judge.signals import Signal
 from runner.judge.window import Window
-from runner.predicates.finding import Answer
-from runner.predicates.spans import Spans
 from runner.records.cause import Cause
 from runner.scenario.model import All, Expectation, That
 

@@ -11,9 +11,9 @@ from math import inf
 
 from faults.quantities import format_bytes
 from runner.judge.claims.result import TOLERANCE_S
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.predicates.share import names
 from runner.records.verdict import Evidence
 
 TIMING, EFFECT = "start of the fault", "effect on the nodes"

@@ -17,9 +17,9 @@ from runner.judge.claims.disk_wipes import unverified_wipe, wipe_evidence
 from runner.judge.claims.escapes import escape_evidence, escaped
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.fault_effects import missing_effect
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.predicates.share import names
 from runner.records import verdict as records
 
 EndedBy = Literal["plan", "abort", "lease", "run_end"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 
 from runner.judge.excuses import Excuse
-from runner.predicates.finding import Answer, Finding
-from runner.predicates.process_index import ProcessIndex
+from runner.judge.findings.finding import Answer, Finding
+from runner.judge.observed.process_index import ProcessIndex
 
 REMEDY = (
     "raise 'stop.timeout' in the node's group, or make the node handle SIGTERM; "

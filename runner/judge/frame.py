@@ -6,11 +6,11 @@ from dataclasses import dataclass, field, replace
 from math import inf
 
 from runner.judge.excuses import Excuse, times_of
+from runner.judge.findings.spans import Span
 from runner.judge.host_stalls import HostStalls
 from runner.judge.other_faults import OtherFaults
 from runner.judge.sample_results import EPSILON
 from runner.judge.window_rules import Recovers
-from runner.predicates.spans import Span
 
 
 @dataclass(frozen=True)

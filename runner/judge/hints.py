@@ -7,9 +7,9 @@ from dataclasses import replace
 from math import inf
 
 from runner.judge.expressions import predicates
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Window
-from runner.predicates.share import names
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
 
 

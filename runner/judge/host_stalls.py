@@ -8,9 +8,9 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
+from runner.judge.findings.spans import Spans
+from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.state.index import JournalIndex
-from runner.predicates.spans import Spans
-from runner.predicates.visibility import exceeds_resolution
 
 REMEDY = "repeat the run on a host with more free resources, or run fewer trials at once"
 SEVERE = 0.8

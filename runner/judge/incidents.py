@@ -6,12 +6,12 @@ from collections.abc import Iterator
 from itertools import islice
 from math import inf
 
+from runner.judge.findings.share import names
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.process_index import Crash
+from runner.judge.observed.snapshot import EMPTY
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
-from runner.predicates.fact_history import FactHistory
-from runner.predicates.process_index import Crash
-from runner.predicates.share import names
-from runner.predicates.snapshot import EMPTY
 from runner.records.blind_spots import Incident
 from runner.records.stops import StopVerdict
 

@@ -8,11 +8,11 @@ from runner.judge import doubts
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import conjuncts, predicates, progress_fact
+from runner.judge.findings.share import names
+from runner.judge.findings.spans import Span, Spans
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Track, Window
 from runner.predicates.predicate import Answer
-from runner.predicates.share import names
-from runner.predicates.spans import Span, Spans
 
 
 def resolve_invariant(window: Window, track: Track) -> Resolution:

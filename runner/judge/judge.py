@@ -11,6 +11,7 @@ from math import inf
 
 from runner.judge import doubts, recovery, standard_results
 from runner.judge.containers import container_failures, excused_incidents, unexcused
+from runner.judge.decision.view import View
 from runner.judge.expressions import (
     conjuncts,
     facts_needing_interval,
@@ -21,10 +22,13 @@ from runner.judge.expressions import (
 )
 from runner.judge.failover import Grace, failover, graces, missed_deadline
 from runner.judge.fault_verification import Proof, prove
+from runner.judge.findings.logic import SEVERITY
 from runner.judge.frame import Frame
 from runner.judge.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
 from runner.judge.host_stalls import HostStalls
 from runner.judge.incidents import incidents, stop_verdicts
+from runner.judge.observed.block_interval import Interval
+from runner.judge.observed.snapshot import Snapshot
 from runner.judge.outcome import conclude, gaps, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
@@ -44,11 +48,7 @@ from runner.judge.window_result import resolve
 from runner.judge.workload_stats import workload_stats
 from runner.networks.protocol import CHECKS
 from runner.plan.control_trial import control_expectations
-from runner.predicates.block_interval import Interval
-from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
-from runner.predicates.snapshot import Snapshot
-from runner.predicates.view import View
 from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.layers import declarations

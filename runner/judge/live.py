@@ -14,6 +14,8 @@ from typing import Any, Literal
 
 from faults.fields import Duration
 from faults.node_pool import Adjacency, ChoiceError
+from runner.judge.decision.observations import no_response
+from runner.judge.decision.view import View
 from runner.judge.derivation import Derivation, last_rise
 from runner.judge.expressions import (
     evaluate,
@@ -23,23 +25,21 @@ from runner.judge.expressions import (
     random_facts,
     unchecked,
 )
+from runner.judge.findings.share import grouped, names
 from runner.judge.judge import view_of
 from runner.judge.live_recovery import NOTHING_SEEN, SLACK_S, LiveRecovery
+from runner.judge.observed.snapshot import Snapshot
+from runner.judge.observed.stops import Stop
+from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.other_faults import EDGE_S, OtherFaults, other_faults
 from runner.judge.standard_frames import FaultGroup, fault_groups, in_effect_at, owed_recovery
 from runner.judge.state.history import History
 from runner.judge.state.occurrences import Event, Occurrence
 from runner.observers.peer_lists import OBSERVED_GRAPHS
-from runner.predicates.graph import adjacency
-from runner.predicates.node_bounds import comparable
-from runner.predicates.observations import no_response
+from runner.predicates.connections.graph import adjacency
+from runner.predicates.connections.reported import missing_lists
+from runner.predicates.facts.node_bounds import comparable
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.reported import missing_lists
-from runner.predicates.share import grouped, names
-from runner.predicates.snapshot import Snapshot
-from runner.predicates.stops import Stop
-from runner.predicates.view import View
-from runner.predicates.visibility import exceeds_resolution
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario, That
 from runner.scenario.standard_checks import HOLD_S, RECOVERY, STEADY, bind

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from runner.judge.evaluator import Evaluation
+from runner.judge.findings.spans import Spans
 from runner.judge.frame import Frame
 from runner.judge.other_faults import OtherFaults
 from runner.judge.signals import Signal
 from runner.judge.window_rules import Recovery
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.spans import Spans
 from runner.scenario.model import Expectation
 from runner.scenario.windows import WindowTimes
 

@@ -7,8 +7,8 @@ from dataclasses import dataclass
 from math import inf
 
 from runner.judge.excuses import Excuse
+from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.judge.state.occurrences import Occurrence
-from runner.predicates.visibility import STARTUP_GRACE_S
 
 EDGE_S = 0.3
 """Margin at window edges. A sample's data can be this old, and sampling takes time."""

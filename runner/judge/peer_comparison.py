@@ -6,11 +6,11 @@ from collections import defaultdict
 from collections.abc import Mapping
 from statistics import median
 
+from runner.judge.observed.graph_algorithms import neighbours
+from runner.judge.observed.snapshot import Snapshot
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.state.history import History
 from runner.observers.peer_lists import list_fact
-from runner.predicates.graph_algorithms import neighbours
-from runner.predicates.snapshot import Snapshot
-from runner.predicates.visibility import RESOLUTION_S
 from runner.records.peer_comparison import LossDetection, PeerComparison, StaleOutcome, StalePeer
 
 MAX_LISTED = 100

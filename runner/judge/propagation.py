@@ -8,10 +8,10 @@ from statistics import median_high
 from typing import NamedTuple
 
 from runner.judge.expressions import expressions, predicates
+from runner.judge.observed.arrivals import Message
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
-from runner.predicates.arrivals import Message
-from runner.predicates.propagates import Propagates
+from runner.predicates.logs.propagates import Propagates
 from runner.records.propagation import PhasePropagation, Propagation
 from runner.scenario.model import Scenario
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Set
 
 from runner.judge.expressions import conjuncts, is_cumulative
+from runner.judge.observed.visibility import Span
 from runner.judge.other_faults import EDGE_S, STOPPING_CLAIMS
 from runner.judge.state.occurrences import Occurrence
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.visibility import Span
+from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.scenario.model import Is, Named, That
 
 

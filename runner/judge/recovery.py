@@ -14,17 +14,17 @@ from typing import Any, NamedTuple
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import progress_fact
 from runner.judge.fault_verification import Proof
+from runner.judge.findings.spans import Spans
 from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult
 from runner.judge.signals import Seen, Signal
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Frame, Window
 from runner.judge.window_rules import Recovery
-from runner.predicates.chain_safety import Agree
-from runner.predicates.graph import DegreeRecovers
+from runner.predicates.chain.chain_safety import Agree
+from runner.predicates.chain.progress import Progress
+from runner.predicates.connections.graph import DegreeRecovers
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.progress import Progress
-from runner.predicates.spans import Spans
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
 from runner.scenario.model import Expectation, Named
 

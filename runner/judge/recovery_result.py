@@ -9,13 +9,13 @@ from runner.judge import doubts
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import is_safety
+from runner.judge.findings.share import names
+from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.other_faults import EDGE_S
 from runner.judge.sample_results import EPSILON, POLL_MORE, Resolution, SampleResult, unknown
 from runner.judge.window import Frame, Track, Window
 from runner.judge.window_rules import Recovery
 from runner.predicates.predicate import Answer
-from runner.predicates.share import names
-from runner.predicates.visibility import exceeds_resolution
 
 
 def resolve_recovery(window: Window, track: Track) -> Resolution:

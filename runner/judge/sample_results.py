@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from runner.predicates.evidence import Coverage
+from runner.judge.findings.evidence import Coverage
+from runner.judge.observed.visibility import Span
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.visibility import Span
 from runner.records.cause import Cause
 
 EPSILON = 1e-6

@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from enum import Enum
 from math import inf
 
+from runner.judge.findings.finding import Answer, Finding
+from runner.judge.findings.spans import NEVER, Span, Spans
+from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.sample_results import EPSILON, SampleResult
-from runner.predicates.finding import Answer, Finding
-from runner.predicates.spans import NEVER, Span, Spans
-from runner.predicates.visibility import exceeds_resolution
 
 
 class Seen(Enum):

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from runner.judge.decision.view import View
 from runner.judge.expressions import evaluate
 from runner.judge.state.index import JournalIndex
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.view import View
 from runner.scenario.model import Scenario, That
 
 

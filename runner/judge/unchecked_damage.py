@@ -7,6 +7,7 @@ from dataclasses import replace
 from math import inf
 
 from runner.judge.fault_verification import Proof
+from runner.judge.findings.finding import Answer
 from runner.judge.frame import Frame
 from runner.judge.outcome import abnormal_end
 from runner.judge.run_excuses import RunExcuses
@@ -15,7 +16,6 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.node_timeline import BEFORE_S
 from runner.judge.window import Window
 from runner.judge.window_result import resolve
-from runner.predicates.finding import Answer
 from runner.records.blind_spots import Incident, IncidentKind
 from runner.scenario.model import Expectation, Named, Scenario
 from runner.scenario.standard_checks import HOLD_S

@@ -13,6 +13,7 @@ from math import inf
 from faults.fields import Targets, has_selector
 from runner.judge import forced_stops
 from runner.judge import sample_results as rules
+from runner.judge.decision.view import View
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import (
     awaits_witness,
@@ -31,18 +32,17 @@ from runner.judge.expressions import (
     required_nodes,
     unchecked,
 )
+from runner.judge.findings.logic import applicable, conjunction
+from runner.judge.findings.spans import Spans
 from runner.judge.frame import Frame as Frame
 from runner.judge.hidden_recoveries import HiddenRecoveries
 from runner.judge.node_results import NodeResults
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.snapshot import Snapshot
+from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.signals import Signal
-from runner.predicates.fact_history import FactHistory
-from runner.predicates.logic import applicable, conjunction
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.snapshot import Snapshot
-from runner.predicates.spans import Spans
-from runner.predicates.view import View
-from runner.predicates.visibility import exceeds_resolution
 from runner.records.progress_limit import ProgressLimit
 from runner.scenario.model import Expectation, Named, That
 

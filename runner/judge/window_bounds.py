@@ -11,15 +11,15 @@ from runner.judge.claims.claim import instantaneous_claims
 from runner.judge.claims.result import TOLERANCE_S
 from runner.judge.claims.storage import last_crash_restart
 from runner.judge.fault_verification import Proof
+from runner.judge.findings.share import names
 from runner.judge.frame import Frame
+from runner.judge.observed.visibility import Span
 from runner.judge.other_faults import EDGE_S as EDGE_S
 from runner.judge.other_faults import other_faults
 from runner.judge.outcome import LET_FINISH, abnormal_end
 from runner.judge.ramps import covers_ramps, ramp_caveats
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
-from runner.predicates.share import names
-from runner.predicates.visibility import Span
 from runner.scenario.model import Expectation
 from runner.scenario.windows import CHECK_WITHIN_S, HOLD_S, window_times, within_and_hold
 

@@ -6,15 +6,15 @@ from collections.abc import Sequence
 
 from runner.judge import doubts, forced_stops, host_stalls
 from runner.judge.causes import causes_of
+from runner.judge.decision.soundness import FIX_CUSTOM_CODE
+from runner.judge.findings.logic import SEVERITY
+from runner.judge.findings.share import names
 from runner.judge.invariant_result import resolve_invariant
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.recovery_result import resolve_recovery
 from runner.judge.sample_results import Resolution, samples, unknown
 from runner.judge.window import Track, Window
-from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
-from runner.predicates.share import names
-from runner.predicates.soundness import FIX_CUSTOM_CODE
-from runner.predicates.visibility import RESOLUTION_S
 
 
 def resolve(window: Window) -> Resolution:

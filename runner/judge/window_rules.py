@@ -11,9 +11,9 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
+from runner.judge.findings.spans import NEVER, Span, Spans
+from runner.judge.observed.visibility import exceeds_resolution, resolution_s
 from runner.judge.sample_results import EPSILON
-from runner.predicates.spans import NEVER, Span, Spans
-from runner.predicates.visibility import exceeds_resolution, resolution_s
 
 
 def _elapsed_s(start: float, end: float) -> float:

@@ -9,8 +9,8 @@ from dataclasses import replace
 from itertools import islice
 from math import ceil, inf
 
+from runner.judge.findings.spans import Spans
 from runner.judge.state.index import JournalIndex
-from runner.predicates.spans import Spans
 from runner.records.verdict import Anomaly, ClientOutage, Latency, WorkloadVerdict
 from runner.workload.history import ACKNOWLEDGED, SLOT_S, UNKNOWN, Stream, Tally, WorkloadHistory, tally
 from runner.workload.losses import affected_writes, count, duplicates, failed_lookups, may_be_more, missing

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from runner.judge.findings.finding import Answer
 from runner.judge.recovery_result import resolve_recovery
 from runner.judge.sample_results import POLL_MORE as POLL_MORE
 from runner.judge.sample_results import Resolution, SampleResult
 from runner.judge.window import Track, Window
-from runner.predicates.finding import Answer
 
 resolve_deadline = resolve_recovery
 

@@ -21,13 +21,13 @@ from itertools import product
 from typing import Any, cast
 
 from faults.fields import Targets
-from runner.predicates import observations, soundness
-from runner.predicates.block_interval import INTERVALS
-from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
+from runner.judge.decision import observations, soundness
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Evidence, Gap, NodeEvidence, Observed
+from runner.judge.findings.share import grouped, parse_share
+from runner.judge.observed.block_interval import INTERVALS
+from runner.judge.observed.snapshot import Snapshot
 from runner.predicates.predicate import Answer, Finding, Predicate
-from runner.predicates.share import grouped, parse_share
-from runner.predicates.snapshot import Snapshot
-from runner.predicates.view import View
 
 Judged = tuple[Answer, str]
 REMEDY = "check that 'observe' gets the facts that the predicate reads"

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from runner.judge.findings.spans import Span
+from runner.judge.observed.node_states import Duty
 from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.node_timeline import NodeTimeline
-from runner.predicates.node_states import Duty
-from runner.predicates.spans import Span
 from runner.records.events.run import RunEvent
 from runner.workload.history import WorkloadHistories
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from runner.judge.findings.finding import Answer, Finding
+from runner.judge.observed.visibility import Span, exceeds_resolution
 from runner.judge.sample_results import EPSILON, NOT_SAMPLED, SampleResult
-from runner.predicates.finding import Answer, Finding
-from runner.predicates.visibility import Span, exceeds_resolution
 
 
 def without_excused_gaps(

@@ -1,1 +1,1 @@
-"""Pure checks on snapshots and the network model, with one family of predicates per module."""
+"""Pure checks on snapshots and the network model, grouped by what they examine."""

@@ -18,15 +18,15 @@ from pydantic import PydanticUndefinedAnnotation, PydanticUserError, model_valid
 from faults.bounds import format_fact
 from faults.fields import Targets
 from faults.plugins import PluginError
-from runner.predicates import observations, time_alignment
-from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed, observed
+from runner.judge.decision import observations, time_alignment
+from runner.judge.decision.targets import refuse_pick
+from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed, observed
+from runner.judge.findings.share import grouped
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Predicate
-from runner.predicates.share import grouped
-from runner.predicates.targets import refuse_pick
 
 if TYPE_CHECKING:
-    from runner.predicates.view import View
+    from runner.judge.decision.view import View
 
 CheckResult = bool | tuple[bool, str]
 """Whether the condition is met, optionally with a description for the verdict."""

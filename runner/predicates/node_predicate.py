@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Self
 from pydantic import Field, model_validator
 
 from faults.fields import Targets
+from runner.judge.decision.targets import refuse_pick
+from runner.judge.findings.share import ShareField, parse_share
 from runner.predicates.predicate import Predicate
-from runner.predicates.share import ShareField, parse_share
-from runner.predicates.targets import refuse_pick
 
 if TYPE_CHECKING:
-    from runner.predicates.view import View
+    from runner.judge.decision.view import View
 
 FactField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
 

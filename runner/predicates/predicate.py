@@ -14,13 +14,13 @@ from pydantic import model_validator
 from faults.fields import Values
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
-from runner.predicates.evidence import Evidence, Needs, NodeEvidence
-from runner.predicates.finding import Answer as Answer
-from runner.predicates.finding import Finding as Finding
+from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence
+from runner.judge.findings.finding import Answer as Answer
+from runner.judge.findings.finding import Finding as Finding
 
 if TYPE_CHECKING:
-    from runner.predicates.fact_history import FactHistory
-    from runner.predicates.view import View
+    from runner.judge.decision.view import View
+    from runner.judge.observed.fact_history import FactHistory
     from runner.records.progress_limit import ProgressLimit
 
 _NOT_CUSTOM = "it must be a subclass of seatrial.NodeCheck or seatrial.NetworkCheck"
@@ -89,7 +89,8 @@ class Predicate(Values):
 
     def judge(self, view: View) -> Finding:
         """Return the result. Predicates of early releases override this instead of ``examine``."""
-        from runner.predicates import logic, soundness
+        from runner.judge.decision import soundness
+        from runner.judge.findings import logic
 
         # Such a predicate gets a wrapper around the view, and may pass it to ``super().judge``. Unwrap it.
         view = getattr(view, "_view", view)
@@ -232,7 +233,7 @@ def custom_class(name: str, cls: object) -> type[Predicate]:
 
 
 _catalogue = Registry(
-    "predicate", LazyRegistry("runner.predicates", "name", _names, literal=True), custom_class
+    "predicate", LazyRegistry("runner.predicates", "name", _names, literal=True, nested=True), custom_class
 )
 
 

@@ -11,12 +11,12 @@ from pydantic import Field
 
 from faults.chaostoolkit_fields import ActivityFields, key_of
 from faults.probe_tolerance import ToleranceField
-from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.judge.findings.evidence import Coverage, Evidence, Gap
 from runner.predicates.predicate import Predicate
 
 if TYPE_CHECKING:
-    from runner.predicates.fact_history import Reply
-    from runner.predicates.view import View
+    from runner.judge.decision.view import View
+    from runner.judge.observed.fact_history import Reply
 
 EVERY_S = 1.0
 """The maximum delay between a probe's response and its next call."""
@@ -62,7 +62,9 @@ class Probe(Predicate, ActivityFields, name="probe"):
         probe failed with an error.
         """
         name, now = self.activity["name"], view.now.t
-        from runner.predicates.fact_history import Replies  # slow to import, and the parser does not need it
+        from runner.judge.observed.fact_history import (
+            Replies,  # slow to import, and the parser does not need it
+        )
 
         replies = view.memory.replies.get(self.key, Replies())
         last_reply, next_reply = replies.around(now)

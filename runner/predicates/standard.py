@@ -7,20 +7,20 @@ from dataclasses import replace
 from math import ceil, inf, nextafter
 
 from faults.fields import DurationField
-from runner.predicates.available import Available
-from runner.predicates.chain_safety import Agree
-from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
-from runner.predicates.quorum_period import QuorumPeriod
-from runner.predicates.quorum_work import Work, required_work
-from runner.predicates.request_baseline import MIN_NODE_REQUESTS
-from runner.predicates.serves import Serves, evaluation_time
-from runner.predicates.share import names
-from runner.predicates.spans import Spans
-from runner.predicates.up import Up
-from runner.predicates.view import View
-from runner.predicates.visibility import RESOLUTION_S
-from runner.predicates.workload import MIN_REQUESTS, recent_s
-from runner.predicates.workload_coverage import CHECK_SEND
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.judge.findings.share import names
+from runner.judge.findings.spans import Spans
+from runner.judge.observed.quorum_period import QuorumPeriod
+from runner.judge.observed.visibility import RESOLUTION_S
+from runner.predicates.chain.chain_safety import Agree
+from runner.predicates.processes.up import Up
+from runner.predicates.service.available import Available
+from runner.predicates.service.quorum_work import Work, required_work
+from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
+from runner.predicates.service.serves import Serves, evaluation_time
+from runner.predicates.service.workload import MIN_REQUESTS, recent_s
+from runner.predicates.service.workload_coverage import CHECK_SEND
 from runner.workload.history import WorkloadHistory, tally
 
 SETTLED_S = 4.0

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from math import ceil
 from typing import Any, NamedTuple
 
-from runner.predicates.share import names
+from runner.judge.findings.share import names
 from runner.records.blind_spots import ALWAYS
 from runner.reports.formatting import clean, count
 from runner.reports.standard_checks import not_checked_lines, waiver_lines

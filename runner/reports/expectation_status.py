@@ -16,10 +16,10 @@ from runner.engine.wait_notices import ANNOUNCE_AFTER_S, REPEAT_S
 from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, leaves
 from runner.judge.live import ExpectationStatus as Pending
 from runner.judge.live import LiveJudge
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.window_bounds import EDGE_S
-from runner.predicates.log import REPORT_LAG_S
+from runner.predicates.logs.log import REPORT_LAG_S
 from runner.predicates.predicate import Answer
-from runner.predicates.visibility import RESOLUTION_S
 from runner.reports.formatting import format_duration
 from runner.scenario.model import All, Expectation, Named, Scenario, That
 from runner.scenario.standard_checks import HOLD_S, bind

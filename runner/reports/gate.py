@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from runner.predicates.share import names
+from runner.judge.findings.share import names
 from runner.reports.blind_spots import MAX_INCIDENTS, not_checked
 from runner.reports.formatting import Paint, clean, count, format_sampled, truncate, wrap
 from runner.reports.standard_checks import not_checked_lines, waiver_lines

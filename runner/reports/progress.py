@@ -13,8 +13,8 @@ from typing import Any, cast
 
 from faults.conditions.ports import PortCut
 from runner.judge.claims.activities import describe_activity
+from runner.judge.observed.process_index import Crash
 from runner.predicates.probe import shown
-from runner.predicates.process_index import Crash
 from runner.records.events.run import ActivityEvent
 from runner.reports.formatting import Paint, clean, count, format_duration, format_names
 from runner.reports.run_state import Cuts, RunState

@@ -11,8 +11,8 @@ from collections import Counter
 from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
-from runner.predicates.evidence import Coverage
-from runner.predicates.share import names
+from runner.judge.findings.evidence import Coverage
+from runner.judge.findings.share import names
 from runner.records.cause import Cause
 from runner.records.seriousness import failure_rank
 from runner.reports.blind_spots import incident_label, incident_lines, sections

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from faults.fields import NAME, DurationField, NamesField, Values, format_value
-from runner.predicates.share import PercentField
+from runner.judge.findings.share import PercentField
 from runner.scenario.model import INVALID_CONDITION, Abort, Expectation, NameField, ThatField
 from runner.scenario.parse_context import Context, collect
 from runner.scenario.predicates import read_condition, relative_bounds

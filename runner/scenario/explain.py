@@ -18,6 +18,7 @@ from faults.chaostoolkit_fields import HttpProvider, Pauses, ProcessProvider, Py
 from faults.fields import Targets
 from faults.plugins import source_of
 from faults.registry import Registry
+from runner.judge.observed.builtin_facts import RESOURCE_FACTS
 from runner.networks.config import Agent, DiscoveredNode, MetadataSource, SecretFields
 from runner.networks.deploy.config import Deploy
 from runner.networks.description import NodeList, StopSettings, UdpPeering, Version
@@ -29,9 +30,8 @@ from runner.networks.protocol import Waiver
 from runner.networks.regions import region_sets
 from runner.networks.tls import TlsFields
 from runner.networks.topology import Topology
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.builtin_facts import RESOURCE_FACTS
-from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.predicates.facts.bounds import GRAPH_FACTS
+from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.scenario.attach_fields import FindFields
 from runner.scenario.chaostoolkit_settings import ControlFields, ControlProviderFields, ToolkitFields
 from runner.scenario.docstrings import docstring, first_sentence

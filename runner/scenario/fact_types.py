@@ -8,8 +8,8 @@ from typing import Any, Literal, NamedTuple
 
 from faults.bounds import Incomparable, compare, threshold
 from faults.fields import NUMBER, Bound, Relative
+from runner.judge.observed import builtin_facts
 from runner.observers.facts import AGE, points_of
-from runner.predicates import builtin_facts
 from runner.scenario.model import Observe
 
 

@@ -40,10 +40,10 @@ from faults.fields import (
     problem,
 )
 from faults.plugins import Plugin
+from runner.judge.findings.share import ShareField
 from runner.networks.description import Group, Links, Network, Observe, Ready, Setup
 from runner.networks.protocol import Waiver
 from runner.predicates.predicate import Predicate
-from runner.predicates.share import ShareField
 from runner.records.standard_checks import AppliedWaiver, Derived
 from runner.scenario.problems import Position
 from runner.workload.config import Workload

@@ -14,11 +14,11 @@ from pydantic import Field
 
 from faults.fields import Duration, DurationField, Values, format_value
 from faults.quorum import DEFAULT_QUORUM, parse_quorum
+from runner.judge.observed.builtin_facts import FINALITY_LAG
 from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.builtin_facts import FINALITY_LAG
-from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.predicates.facts.bounds import GRAPH_FACTS
+from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.scenario import discovery, driver_settings
 from runner.scenario.deploy import read_deploy
 from runner.scenario.fact_types import types_of

@@ -17,8 +17,8 @@ from faults.chaostoolkit_fields import describe_activity, local_paths
 from faults.fault import Fault
 from faults.fields import Bound, Duration, Moment, Targets, graph_criterion
 from faults.request import Request
+from runner.judge.findings.evidence import Gap
 from runner.networks.inventory.host import Host
-from runner.predicates.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue
 from runner.scenario.fact_types import FactType
 from runner.scenario.model import ForeignProgram, Is, That
@@ -27,7 +27,7 @@ from runner.scenario.problems import Loc, Report
 from runner.scenario.pydantic_errors import fields_of
 
 if TYPE_CHECKING:
-    from runner.predicates.workload import WorkloadPredicate
+    from runner.predicates.service.workload import WorkloadPredicate
 
 MentionKind = Literal["target", "step", "moment", "duration", "interval", "fact", "graph"]
 _NAME_FIELDS = ("of", "but")

@@ -16,7 +16,7 @@ from types import ModuleType
 
 from faults.fields import NAME
 from faults.plugins import PluginError
-from runner.predicates.evidence import Gap
+from runner.judge.findings.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue, custom_class
 from runner.scenario.model import ForeignProgram
 from runner.scenario.parse_context import Context

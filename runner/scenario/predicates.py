@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any, cast
 from pydantic_core import PydanticCustomError
 
 from faults.fields import Bound, Relative, format_value, parse_bound
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.evidence import Gap
+from runner.judge.findings.evidence import Gap
+from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.predicate import Predicate, catalogue
 from runner.scenario.model import All, Is, Named, Not, That
 from runner.scenario.parse_context import Context, collect
@@ -23,7 +23,7 @@ from runner.scenario.problems import Loc, nearest_or_all
 from runner.scenario.pydantic_errors import validate_model
 
 if TYPE_CHECKING:
-    from runner.predicates.workload import WorkloadPredicate
+    from runner.predicates.service.workload import WorkloadPredicate
 
 MAX_LEAVES = 1000
 MAX_LEVELS = 40

@@ -9,14 +9,14 @@ from math import ceil
 from typing import Any
 
 from faults.fields import Duration
-from runner.predicates.chain_safety import NeverBack, NoConflict
-from runner.predicates.crash import NoCrash
-from runner.predicates.graph import Connected
-from runner.predicates.linearizable import Linearizable
+from runner.predicates.chain.chain_safety import NeverBack, NoConflict
+from runner.predicates.chain.progress import Progress
+from runner.predicates.connections.graph import Connected
 from runner.predicates.predicate import Predicate
-from runner.predicates.progress import Progress
+from runner.predicates.processes.crash import NoCrash
+from runner.predicates.service.linearizable import Linearizable
+from runner.predicates.service.workload import NoStaleRead, NothingLost, NothingTwice, WorkloadPredicate
 from runner.predicates.standard import AvailableInFaults, EachServes, KeepsUp, RunningUp
-from runner.predicates.workload import NoStaleRead, NothingLost, NothingTwice, WorkloadPredicate
 from runner.records.standard_checks import AppliedWaiver, Derived, NotChecked
 from runner.scenario.model import All, Expectation, Group, Named, Network, Observe, Scenario
 from runner.scenario.observe import facts_of, points_in, protocols_of, queries_of

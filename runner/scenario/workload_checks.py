@@ -18,7 +18,7 @@ from runner.workload.config import Workload
 
 if TYPE_CHECKING:
     from runner.predicates.predicate import Predicate
-    from runner.predicates.workload import WorkloadPredicate
+    from runner.predicates.service.workload import WorkloadPredicate
 
 
 def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:

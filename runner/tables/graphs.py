@@ -8,10 +8,10 @@ from itertools import combinations, product
 import networkx as nx
 
 from runner.judge.judge import index_of
+from runner.judge.observed.snapshot import Snapshot
 from runner.judge.state.history import GAP, MIN_GAP_S, History
 from runner.judge.state.index import JournalIndex
 from runner.observers.peer_lists import OBSERVED_GRAPHS
-from runner.predicates.snapshot import Snapshot
 from runner.records.journal import Event
 from runner.tables.selection import SelectionError, require_known, run_time
 

@@ -23,7 +23,7 @@ from runner.campaigns.explore import pace
 from runner.campaigns.explore.report import read_search
 from runner.campaigns.explore.trials import stored_verdict
 from runner.judge.early_result import is_proved
-from runner.predicates.visibility import subtract
+from runner.judge.observed.visibility import subtract
 from runner.records.journal import Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict

@@ -10,8 +10,8 @@ from faults.fields import Bound, parse_duration, parse_moment
 from runner.networks.description import Group, Network
 from runner.plan.model import Plan
 from runner.plan.planner import make
-from runner.predicates.graph import Connected
-from runner.predicates.progress import Progress
+from runner.predicates.chain.progress import Progress
+from runner.predicates.connections.graph import Connected
 from runner.scenario.model import (
     All,
     Expectation,

@@ -4,11 +4,11 @@ from dataclasses import replace
 from typing import ClassVar
 
 import pytest
+from runner.predicates.chain_safety import Agree
 
 from faults.agent.conditions import registry
 from faults.agent.conditions.kind import ConditionKind, Reconciler
 from faults.fields import Targets
-from runner.predicates.chain_safety import Agree
 from runner.predicates.custom import NodeCheck
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.scenario.model import Expectation, Named, Not

@@ -9,8 +9,8 @@ from zlib import crc32
 import pytest
 
 from runner.judge.judge import judge
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.predicates.facts.bounds import GRAPH_FACTS
+from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
 from tests.truth.matrix import situations
 from tests.truth.matrix.cells import HELD, VIOLATED, Cell, cell, matrix

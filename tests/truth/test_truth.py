@@ -10,11 +10,12 @@ from pathlib import Path
 import pytest
 
 from runner.judge import signals, window_result, window_rules
-from runner.predicates import observations, soundness, workload_coverage
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.judge.decision import observations, soundness
+from runner.judge.findings.spans import ALWAYS, Spans
+from runner.predicates.facts.bounds import GRAPH_FACTS
+from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
-from runner.predicates.spans import ALWAYS, Spans
+from runner.predicates.service import workload_coverage
 from tests.truth.__main__ import main
 from tests.truth.expectations import GENERATORS, Check, Expectation
 from tests.truth.properties import ERROR, FALSE_HELD, broken_properties, generate, observe_and_judge, simulate

@@ -10,8 +10,8 @@ from runner.campaigns.explore.search_space import kind_of
 from runner.judge.expressions import conjuncts
 from runner.networks.protocol import Waiver
 from runner.plan.edits import without_step_targets
-from runner.predicates.available import Available
-from runner.predicates.progress import Progress
+from runner.predicates.chain.progress import Progress
+from runner.predicates.service.available import Available
 from runner.scenario.model import Expectation, Named, Scenario
 from runner.scenario.observe import protocols_of
 from runner.scenario.standard_checks import OUTAGES_PER_DEADLINE

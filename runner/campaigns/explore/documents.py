@@ -14,7 +14,7 @@ from runner.chaostoolkit.translation.yaml_writer import comment, items, lines
 from runner.networks.drivers import nodes_of
 from runner.plan.model import Plan, PlanError
 from runner.plan.planner import make
-from runner.predicates.available import Available
+from runner.predicates.service.available import Available
 from runner.scenario import load
 from runner.scenario.model import Scenario
 from runner.scenario.validation import RESOLVED, STANDARD

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from runner.campaigns.explore.pace import fault_span
 from runner.judge.live import LiveJudge
+from runner.judge.observed.snapshot import Snapshot
 from runner.judge.state.occurrences import Event
-from runner.predicates.snapshot import Snapshot
 from runner.records.verdict import FaultVerdict
 from runner.scenario.model import Scenario
 

@@ -6,11 +6,11 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
+from runner.judge.findings.share import names
 from runner.judge.live import LiveJudge
 from runner.judge.state.occurrences import Event
 from runner.networks.drivers import nodes_of
-from runner.predicates.available import Available
-from runner.predicates.share import names
+from runner.predicates.service.available import Available
 from runner.records.cause import BOUND, Cause
 from runner.records.migration.verdicts import symptom as generalized
 from runner.records.seriousness import LIVENESS, failure_rank

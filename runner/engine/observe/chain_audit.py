@@ -12,7 +12,7 @@ from runner.engine.observe.node_chain import NodeChain, by_layer
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import at_height
-from runner.predicates.snapshot import EMPTY
+from runner.judge.observed.snapshot import EMPTY
 from runner.records.events.observations import NodeAudit
 
 SPREAD = 3

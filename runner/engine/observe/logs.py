@@ -8,9 +8,9 @@ from contextlib import suppress
 from typing import Any
 
 from runner.engine.observe.log_archive import LogArchive
+from runner.judge.observed.arrivals import ID_PATTERN_PREFIX
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver
-from runner.predicates.arrivals import ID_PATTERN_PREFIX
 from runner.records.events.base import since
 from runner.records.events.observations import FatalLineEvent, LogGapEvent, LogReadEvent, UnreadEvent
 from runner.records.events.writing import Write, emit, relay

@@ -11,7 +11,7 @@ from runner.engine.observe.empty_slots import EmptySlots
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.reorg_tracer import ReorgTracer
-from runner.predicates.snapshot import EMPTY, Point
+from runner.judge.observed.snapshot import EMPTY, Point
 
 
 class NodeChain:

@@ -16,10 +16,10 @@ from faults.agent.monitor.queries.model import NOT_SENT
 from faults.agent.monitor.queries.runner_calls import INVALID_CALL, RELAY_LATE
 from runner.engine.observe.empty_slots import Lookup
 from runner.engine.observe.queries import NodeQuery
+from runner.judge.observed.snapshot import Point
 from runner.observers.facts import inputs_of
 from runner.observers.observer import InvalidResponse, Reading
 from runner.observers.peer_lists import ERROR_PREFIX, PREFIX, is_peer_fact
-from runner.predicates.snapshot import Point
 
 MAX_MISSED_POLLS = 2
 """Number of consecutive missed polls after which a query's facts expire."""

@@ -26,7 +26,7 @@ from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, NetworkError, group_of
 from runner.networks.node_files import NodeSubstitution
 from runner.observers import fact_parameters
-from runner.predicates.node_bounds import DEPTHS
+from runner.predicates.facts.node_bounds import DEPTHS
 from runner.records.events.nodes import StartedEvent
 from runner.records.events.observations import NodeAudit, SampleEvent
 from runner.records.events.run import AnewEvent, RunEvent, SteadyEvent, StepEvent

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from runner.judge.findings.spans import Spans
 from runner.judge.planting.defects import Event, Events
-from runner.predicates.spans import Spans
 
 _LISTS = frozenset(["points", "confirmed", "denied", "logged", "skipped", "unchained"])
 """The fields whose lists add up from sample to sample."""

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from math import inf
 from typing import NamedTuple
 
+from runner.judge.findings.spans import Span
 from runner.judge.sample_results import EPSILON
-from runner.predicates.spans import Span
 
 
 class Guard(NamedTuple):

@@ -6,8 +6,8 @@ from collections.abc import Collection, Mapping, Sequence
 from math import floor
 
 from runner.judge.blind_spots.periods import Period, Run
+from runner.judge.observed.node_states import State
 from runner.judge.window import Window
-from runner.predicates.node_states import State
 from runner.records.blind_spots import ALWAYS, Defect
 
 _HEIGHT = "map 'height' in 'observe'"

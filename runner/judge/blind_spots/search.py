@@ -23,13 +23,13 @@ from runner.judge.expressions import (
     leaves,
     selecting_facts,
 )
+from runner.judge.findings.spans import Span, Spans
 from runner.judge.judge import Part, judge
+from runner.judge.observed.node_states import Duty, State
+from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.judge.planting.defects import Events, Planted
 from runner.judge.planting.plant import plant_symptom
 from runner.judge.window import Window
-from runner.predicates.node_states import Duty, State
-from runner.predicates.spans import Span, Spans
-from runner.predicates.visibility import STARTUP_GRACE_S, resolution_s
 from runner.records.blind_spots import Defect
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.model import All, Is, Named, That

@@ -20,11 +20,11 @@ from runner.judge.claims.measurement import Probe
 from runner.judge.claims.partitions import active_midpoint, bypass_reason, traffic_across
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
 from runner.judge.claims.stream_measurement import StreamMeasurement
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan
 from runner.plan.ports import ports_of
-from runner.predicates.share import names
 from runner.records.verdict import Evidence
 
 PAIRS_PER_LINK = 2

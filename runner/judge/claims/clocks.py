@@ -10,9 +10,9 @@ from faults.model import ClockCondition
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S, Measurement, Phase, Schedule
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.predicates.share import names
 from runner.records.events.evidence import ClockCheckEvent, ClockEvent
 from runner.records.events.writing import emit
 from runner.records.verdict import Evidence

@@ -9,11 +9,11 @@ from typing import Any
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.measurement import SETTLE_S, Measurement, Schedule
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.membership import event_of
 from runner.plan.model import PlannedOccurrence
-from runner.predicates.share import names
 from runner.records.events import base
 from runner.records.events.evidence import ResetCheckEvent, ResetEvent
 from runner.records.events.writing import emit

@@ -23,10 +23,10 @@ from runner.judge.claims.measurement import (
     future_activations,
 )
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded, three_valued
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan, PlannedOccurrence
-from runner.predicates.share import names
 from runner.records.events.evidence import DnsCheckEvent
 from runner.records.events.writing import emit
 from runner.records.verdict import Evidence

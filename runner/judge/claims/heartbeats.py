@@ -14,8 +14,8 @@ from typing import TypeVar
 
 from runner.judge.claims.packet_stats import max_transit_s, slack
 from runner.judge.claims.result import TOLERANCE_S, format_span
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
-from runner.predicates.share import names
 from runner.records.verdict import Evidence
 
 MAX_GAP_S = 1.0

@@ -37,11 +37,11 @@ from runner.judge.claims.packet_stats import (
     quantile,
 )
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, as_commanded
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.changes import active_units, model_at
 from runner.plan.model import Plan, PlannedOccurrence
-from runner.predicates.share import names
 from runner.records.events.base import since
 from runner.records.events.evidence import LinksCheckEvent
 from runner.records.events.writing import emit

@@ -20,10 +20,10 @@ from runner.judge.claims.heartbeats import (
 )
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span, three_valued
 from runner.judge.claims.stream_measurement import StreamMeasurement
+from runner.judge.findings.share import names
+from runner.judge.observed.graph_algorithms import Reach, block_of
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.predicates.graph_algorithms import Reach, block_of
-from runner.predicates.share import names
 from runner.records.verdict import Evidence
 
 SCAN_MARGIN_S = 0.5

@@ -14,9 +14,9 @@ from runner.judge.claims.measurement import Measurement, Phase
 from runner.judge.claims.overlaps import REMEDY, early_restart
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.predicates.share import names
 from runner.records.events.evidence import ProcessesEvent
 from runner.records.events.nodes import LifeEvent
 from runner.records.events.writing import emit

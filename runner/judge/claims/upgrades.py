@@ -10,9 +10,9 @@ from runner.judge.claims.claim import Claim
 from runner.judge.claims.overlaps import REMEDY, overtaken_upgrade
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
+from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
-from runner.predicates.share import names
 from runner.records.events.nodes import StartedEvent
 from runner.records.verdict import Evidence
 

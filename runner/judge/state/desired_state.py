@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from math import inf
 from typing import Any
 
+from runner.judge.findings.spans import Span
+from runner.judge.observed.graph_algorithms import Reach, as_reach, block_of
 from runner.judge.state.membership import Membership
-from runner.predicates.graph_algorithms import Reach, as_reach, block_of
-from runner.predicates.spans import Span
 from runner.records.events.run import ModelEvent
 
 

@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from math import inf
 
+from runner.judge.observed.process_index import ProcessIndex
+from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.judge.state.desired_state import ModelTimeline
-from runner.predicates.process_index import ProcessIndex
-from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.nodes import LifeEvent, ProblemEvent
 
 REMEDY = "repair the node's stop or start command, or run fewer trials at once, and repeat the run"

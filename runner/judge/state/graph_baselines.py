@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from itertools import chain
 
+from runner.judge.observed import graph_algorithms
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.snapshot import GraphBaseline, Snapshot
+from runner.judge.observed.visibility import resolution_s
 from runner.observers.peer_lists import OBSERVED_GRAPHS
-from runner.predicates import graph_algorithms
-from runner.predicates.fact_history import FactHistory
-from runner.predicates.snapshot import GraphBaseline, Snapshot
-from runner.predicates.visibility import resolution_s
 
 FAULT_SAMPLES = 3
 """Samples before a fault whose median is its baseline: the fewest that are robust to one outlier."""

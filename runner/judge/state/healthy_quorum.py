@@ -10,13 +10,13 @@ from typing import Any, NamedTuple
 from faults.conditions.condition import link_condition_kinds, node_condition_kinds
 from faults.quorum import is_quorum
 from faults.voting import running_stake
+from runner.judge.observed.node_states import Duty, NodeStates
+from runner.judge.observed.node_states import State as NodeState
+from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.membership import Members
 from runner.judge.state.occurrences import Occurrence
 from runner.judge.state.timeline import Timeline
-from runner.predicates.node_states import Duty, NodeStates
-from runner.predicates.node_states import State as NodeState
-from runner.predicates.quorum_period import FaultQuorum, QuorumPeriod
 from runner.records.events.run import RunEvent
 from runner.records.participants import participants_of, quorum_of
 

@@ -12,6 +12,15 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from math import inf
 
+from runner.judge.decision.targets import Roster
+from runner.judge.observed import graph_algorithms
+from runner.judge.observed.block_interval import INTERVALS, Interval, IntervalEstimator
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.layer_history import LayerHistory
+from runner.judge.observed.layers import Declaration, Layers
+from runner.judge.observed.log_index import LOG_EVENTS
+from runner.judge.observed.process_index import PROCESS_EVENTS
+from runner.judge.observed.snapshot import Snapshot
 from runner.judge.state.desired_state import model_of
 from runner.judge.state.graph_baselines import GraphBaselines
 from runner.judge.state.healthy_quorum import HealthyQuorums
@@ -24,15 +33,6 @@ from runner.judge.state.occurrences import Event
 from runner.judge.state.step_targets import StepTargets, targets_of
 from runner.judge.state.timeline import Timeline
 from runner.judge.state.workload_writes import record_baseline_period
-from runner.predicates import graph_algorithms
-from runner.predicates.block_interval import INTERVALS, Interval, IntervalEstimator
-from runner.predicates.fact_history import FactHistory
-from runner.predicates.layer_history import LayerHistory
-from runner.predicates.layers import Declaration, Layers
-from runner.predicates.log_index import LOG_EVENTS
-from runner.predicates.process_index import PROCESS_EVENTS
-from runner.predicates.snapshot import Snapshot
-from runner.predicates.targets import Roster
 from runner.records.events.nodes import PlaceEvent, ProblemEvent
 from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent
 from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEvent, StepEvent

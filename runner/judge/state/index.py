@@ -9,6 +9,14 @@ from math import inf
 from typing import Any, cast, get_args, get_origin, get_type_hints
 
 from faults.fault import NodeInfo
+from runner.judge.findings.spans import Spans
+from runner.judge.observed.fact_history import Replies, Reply
+from runner.judge.observed.graph_algorithms import Reach, as_reach
+from runner.judge.observed.log_index import LOG_EVENTS, LogIndex
+from runner.judge.observed.node_states import Duty, State
+from runner.judge.observed.process_index import PROCESS_EVENTS, ProcessIndex
+from runner.judge.observed.stops import Stop
+from runner.judge.observed.visibility import resolution_s
 from runner.judge.state import probe_kills, workload_reads, workload_writes
 from runner.judge.state.desired_state import ModelTimeline, model_of
 from runner.judge.state.failed_commands import FailedCommand, failed_commands
@@ -17,14 +25,6 @@ from runner.judge.state.node_timeline import NODE_EVENTS, NodeTimeline
 from runner.judge.state.occurrences import Event
 from runner.judge.state.process_samples import ProcessSample, ProcessSamples
 from runner.judge.state.timeline import Timeline
-from runner.predicates.fact_history import Replies, Reply
-from runner.predicates.graph_algorithms import Reach, as_reach
-from runner.predicates.log_index import LOG_EVENTS, LogIndex
-from runner.predicates.node_states import Duty, State
-from runner.predicates.process_index import PROCESS_EVENTS, ProcessIndex
-from runner.predicates.spans import Spans
-from runner.predicates.stops import Stop
-from runner.predicates.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
 from runner.records.events.base import Pairs

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
+from runner.judge.decision.targets import Roster
+from runner.judge.observed.layers import Layers
+from runner.judge.observed.snapshot import NodeView, ReportedGraph
 from runner.judge.state.reported_graphs import ReportedGraphTracker
 from runner.observers.peer_lists import ERROR_PREFIX, PREFIX, list_fact
-from runner.predicates.layers import Layers
-from runner.predicates.snapshot import NodeView, ReportedGraph
-from runner.predicates.targets import Roster
 
 
 class LayerGraphs:

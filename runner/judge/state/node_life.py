@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import Literal, NamedTuple
 
-from runner.predicates.node_states import Start
-from runner.predicates.spans import NEVER, Spans
-from runner.predicates.visibility import STARTUP_GRACE_S
+from runner.judge.findings.spans import NEVER, Spans
+from runner.judge.observed.node_states import Start
+from runner.judge.observed.visibility import STARTUP_GRACE_S
 
 Kind = Literal[
     "revive",

@@ -15,14 +15,14 @@ from math import inf
 from typing import Any, NamedTuple, cast
 
 from faults.conditions.condition import node_condition_kinds
+from runner.judge.findings.spans import ALWAYS, NEVER, Span, Spans
+from runner.judge.observed.node_states import Duty, NodeStates, Start, State
+from runner.judge.observed.snapshot import Grace
+from runner.judge.observed.visibility import RESOLUTION_S, STARTUP_GRACE_S
 from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.membership import Membership
 from runner.judge.state.node_life import Kind, Life, Mark, Readiness, life_of, outside_stops, stops_of
 from runner.judge.state.quorum_loss import without_enough_stake, without_quorum
-from runner.predicates.node_states import Duty, NodeStates, Start, State
-from runner.predicates.snapshot import Grace
-from runner.predicates.spans import ALWAYS, NEVER, Span, Spans
-from runner.predicates.visibility import RESOLUTION_S, STARTUP_GRACE_S
 from runner.records.events.run import RunEvent
 from runner.records.participants import participants_of
 

@@ -11,15 +11,15 @@ from typing import Any, NamedTuple
 
 from faults.bounds import is_point
 from faults.model import ClockCondition
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.node_states import State
+from runner.judge.observed.sample_changes import Change
+from runner.judge.observed.snapshot import NodeView
+from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.node_timeline import AFTERWARDS_S as AFTERWARDS_S
 from runner.judge.state.node_timeline import BEFORE_S as BEFORE_S
 from runner.judge.state.node_timeline import NodeTimeline
-from runner.predicates.fact_history import FactHistory
-from runner.predicates.node_states import State
-from runner.predicates.sample_changes import Change
-from runner.predicates.snapshot import NodeView
-from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.nodes import (
     DownEvent,
     ExitedEvent,

@@ -6,14 +6,14 @@ from collections.abc import Iterable, Iterator
 from math import inf
 from typing import NamedTuple
 
+from runner.judge.findings.spans import Spans
+from runner.judge.observed.node_states import NodeStates, State
+from runner.judge.observed.process_index import DATING_S
+from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.failed_commands import FailedCommand
 from runner.judge.state.occurrences import Occurrence
 from runner.plan.control_trial import CLAIM
-from runner.predicates.node_states import NodeStates, State
-from runner.predicates.process_index import DATING_S
-from runner.predicates.spans import Spans
-from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.nodes import LifeEvent, ProbeKillEvent
 
 _NETWORK = frozenset({"cut", "port_cut", "shaped"})

@@ -11,9 +11,9 @@ from typing import Any
 from faults.participants import Participants
 from faults.quorum import is_quorum
 from faults.voting import Reach, Voting, running_stake
+from runner.judge.findings.spans import NEVER, Span, Spans
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.membership import Members
-from runner.predicates.spans import NEVER, Span, Spans
 from runner.records.events.run import RunEvent
 from runner.records.participants import participants_of, quorum_of
 

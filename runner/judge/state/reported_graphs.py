@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
+from runner.judge.decision.targets import Roster
+from runner.judge.observed.snapshot import NodeView, ReportedGraph
 from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.peer_lists import ERROR_PREFIX, ID_FACT, PREFIX, list_fact
-from runner.predicates.snapshot import NodeView, ReportedGraph
-from runner.predicates.targets import Roster
 
 
 class ReportedGraphTracker:

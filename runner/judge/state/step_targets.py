@@ -5,9 +5,9 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 
+from runner.judge.decision.targets import Roster
 from runner.judge.state.nodes import BEFORE_S
 from runner.judge.state.occurrences import Occurrence
-from runner.predicates.targets import Roster
 
 
 def targets_of(occurrence: Occurrence) -> dict[str, tuple[str, ...]]:

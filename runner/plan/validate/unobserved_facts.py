@@ -12,13 +12,13 @@ from math import inf
 from typing import Any
 
 from faults.fields import Targets, has_selector
+from runner.judge.observed.builtin_facts import RESOURCE_FACTS, UNITS
+from runner.judge.observed.layers import Layers
 from runner.networks.description import Network, Observe
 from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths
 from runner.plan.model import Plan
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.builtin_facts import RESOURCE_FACTS, UNITS
-from runner.predicates.layers import Layers
+from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.scenario.fact_types import COUNT_FACTS
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Is, Named, Not, That

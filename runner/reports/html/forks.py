@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from typing import Any
 
 from faults.bounds import is_point
-from runner.predicates.block_ledger import Ledger, point_of
-from runner.predicates.fact_history import FactHistory
-from runner.predicates.fork_detection import branches
-from runner.predicates.snapshot import NodeView, Point
+from runner.judge.observed.block_ledger import Ledger, point_of
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.fork_detection import branches
+from runner.judge.observed.snapshot import NodeView, Point
 
 LAG = 1
 MAX_BEHIND = 32

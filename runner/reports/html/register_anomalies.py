@@ -8,7 +8,7 @@ from typing import Any
 
 from faults.agent.workload.register_operations import OK
 from runner.judge.state.index import JournalIndex
-from runner.predicates.linearizable import PROBLEMS
+from runner.predicates.service.linearizable import PROBLEMS
 from runner.records.cause import Cause
 from runner.reports.workload_summary import format_latency
 from runner.workload.operations import Operation

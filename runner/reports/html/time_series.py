@@ -12,18 +12,18 @@ from functools import cache
 from typing import Any
 
 from faults.bounds import is_point
+from runner.judge.decision.targets import Roster
+from runner.judge.decision.view import View
 from runner.judge.expressions import required_facts
 from runner.judge.judge import view_of
+from runner.judge.observed import graph_algorithms
+from runner.judge.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
+from runner.judge.observed.snapshot import NodeView, Snapshot
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
 from runner.observers.peer_lists import is_peer_fact
-from runner.predicates import graph_algorithms
-from runner.predicates.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
-from runner.predicates.node_bounds import COMPUTED_FACTS, value_of
-from runner.predicates.snapshot import NodeView, Snapshot
-from runner.predicates.targets import Roster
-from runner.predicates.view import View
+from runner.predicates.facts.node_bounds import COMPUTED_FACTS, value_of
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
 from runner.scenario.layers import declarations

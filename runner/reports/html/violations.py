@@ -19,8 +19,8 @@ from faults.fields import Bound
 from runner.judge.causes import subject
 from runner.judge.expressions import conjuncts, leaves
 from runner.judge.state.index import JournalIndex
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.workload import WorkloadPredicate
+from runner.predicates.facts.bounds import GRAPH_FACTS
+from runner.predicates.service.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.records.seriousness import failure_rank
 from runner.reports.formatting import format_names

@@ -24,7 +24,7 @@ from tests.runner.campaigns.test_explore import KILL, queued
 from tests.runner.campaigns.test_explore_evidence import PAUSE
 from tests.runner.campaigns.test_explore_findings import Buggy
 from tests.runner.campaigns.test_explore_strategy import AFTER, space, store  # noqa: F401 - a fixture
-from tests.runner.predicates.test_available import served
+from tests.runner.predicates.service.test_available import served
 
 # ruff: noqa: F811
 

@@ -26,7 +26,7 @@ from tests.runner.campaigns.scripted_project import Project
 from tests.runner.campaigns.test_explore import KILL, MISSING, kinds
 from tests.runner.campaigns.test_explore_evidence import PAUSE
 from tests.runner.campaigns.test_explore_strategy import AFTER, store
-from tests.runner.predicates.test_linearizable import recorded, stale
+from tests.runner.predicates.service.test_linearizable import recorded, stale
 
 RESTART = {"restart": {"pick": 1}}
 PHASES = {"up": "after", "agree": "after"}

@@ -24,7 +24,7 @@ from runner.records.verdict import FaultVerdict, Interval
 from runner.scenario import load
 from tests.builders.journals import expect, scenario
 from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds
-from tests.runner.predicates.test_available import served
+from tests.runner.predicates.service.test_available import served
 
 AFTER = "{after: faults, within: 90s, that: {is: leader, share: exactly 1}}"
 

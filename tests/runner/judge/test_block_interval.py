@@ -4,7 +4,7 @@ import pytest
 
 from runner.judge.judge import judge
 from runner.judge.live import LiveJudge
-from runner.predicates.block_interval import IntervalEstimator
+from runner.judge.observed.block_interval import IntervalEstimator
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)

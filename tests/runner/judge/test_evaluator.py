@@ -9,12 +9,12 @@ import pytest
 
 from faults.fields import Duration
 from runner.judge.evaluator import Evaluation
+from runner.judge.findings.finding import Answer, Finding
+from runner.judge.findings.spans import Spans
 from runner.judge.frame import Frame
 from runner.judge.judge import judge
 from runner.judge.live import LiveJudge
 from runner.judge.signals import Signal
-from runner.predicates.finding import Answer, Finding
-from runner.predicates.spans import Spans
 from runner.scenario.model import Expectation, Is
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 

@@ -7,12 +7,12 @@ import pytest
 
 from faults.fields import parse_duration
 from runner.campaigns.measurements import estimate, measure
+from runner.judge.findings.finding import Answer, Finding
 from runner.judge.frame import Frame
 from runner.judge.judge import judge
 from runner.judge.recovery import timing
 from runner.judge.sample_results import SampleResult
 from runner.judge.window import Window
-from runner.predicates.finding import Answer, Finding
 from runner.records.verdict import Verdict
 from tests.builders import journals
 from tests.builders.journals import Journal, World, chain, expect, names, scenario

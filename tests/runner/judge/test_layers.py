@@ -5,11 +5,11 @@ import json
 import pytest
 
 from runner.judge.blind_spots.analysis import examine
+from runner.judge.decision import layer_split
+from runner.judge.findings.evidence import Coverage
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
-from runner.predicates import layer_split
-from runner.predicates.evidence import Coverage
 from runner.scenario import load
 from tests.builders.ethereum import CL, EL, END, FIRST_SLOT, GROUPS, START, Devnet, slot_at
 

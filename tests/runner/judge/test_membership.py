@@ -6,9 +6,9 @@ import random
 import pytest
 
 from runner.judge.judge import index_of, judge
+from runner.judge.observed.node_states import Duty
 from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.history import History
-from runner.predicates.node_states import Duty
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.builders.workload_events import Load
 

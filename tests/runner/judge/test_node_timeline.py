@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from runner.judge.judge import index_of, judge
+from runner.judge.observed.node_states import NOT_OWED, Duty, State
 from runner.judge.state.history import History
-from runner.predicates.node_states import NOT_OWED, Duty, State
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from runner.predicates.proposals import ASSUMED_RANGES
+from runner.predicates.chain.proposals import ASSUMED_RANGES
 from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, owner, slot_at
 
 pytestmark = pytest.mark.long

@@ -5,10 +5,10 @@ import inspect
 import pytest
 
 from faults.fields import parse_duration
+from runner.judge.findings.evidence import Coverage, Evidence, Observed
 from runner.judge.judge import judge
 from runner.judge.live import LiveJudge
-from runner.predicates.block_interval import IntervalEstimator
-from runner.predicates.evidence import Coverage, Evidence, Observed
+from runner.judge.observed.block_interval import IntervalEstimator
 from runner.predicates.predicate import Predicate, catalogue
 from runner.records.verdict import Verdict
 from runner.reports.run_summary import recovery_by_group, summary

@@ -7,7 +7,7 @@ import pytest
 from faults.fields import Duration
 from runner.judge.judge import index_of, judge
 from runner.judge.live import LiveJudge
-from runner.predicates.node_states import Duty
+from runner.judge.observed.node_states import Duty
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 pytestmark = pytest.mark.long

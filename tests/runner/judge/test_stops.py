@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from runner.judge.judge import index_of, judge
+from runner.judge.observed.node_states import State
 from runner.networks.deploy.config import Deploy
-from runner.predicates.node_states import State
 from runner.records.verdict import Verdict
 from runner.reports.run_summary import summary
 from tests.builders.journals import Journal, World, chain, expect, names, scenario

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from runner.judge.findings.finding import Answer, Finding
 from runner.judge.judge import judge
 from runner.judge.sample_results import SampleResult, gap_in
-from runner.predicates.finding import Answer, Finding
 from runner.records.cause import Cause
 from runner.records.journal import JournalError
 from runner.reports.junit import junit

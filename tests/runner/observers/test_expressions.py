@@ -9,7 +9,7 @@ from runner.networks.base import describe_nodes
 from runner.observers.facts import derived_observer
 from runner.observers.http_json import http
 from runner.plan.planner import make
-from runner.predicates.chain_safety import describe_values
+from runner.predicates.chain.chain_safety import describe_values
 from runner.scenario import load
 from runner.scenario.observe import presets
 

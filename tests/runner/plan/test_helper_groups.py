@@ -8,10 +8,10 @@ from faults.fault import Pool
 from faults.fields import Targets
 from faults.partition import Partition
 from faults.select import select
+from runner.judge.decision.targets import Roster
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.plan.render import formats
-from runner.predicates.targets import Roster
 from runner.scenario import load
 from runner.scenario.model import Group, Network
 from runner.scenario.observe import DEVNET, queries_of

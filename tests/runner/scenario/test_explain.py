@@ -8,8 +8,8 @@ import re
 import pytest
 
 import faults.fault
-from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.predicates.facts.bounds import GRAPH_FACTS
+from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.scenario import load
 from runner.scenario.explain import UnknownTopic, explain, text, topics
 from runner.scenario.synonyms import SYNONYMS

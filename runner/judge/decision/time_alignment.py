@@ -1,0 +1,69 @@
+"""Event time for checks that compare nodes, whose latest responses may be of different ages."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Collection
+from typing import TYPE_CHECKING
+
+from runner.judge.findings.evidence import NodeEvidence, Observed
+
+if TYPE_CHECKING:
+    from runner.judge.decision.instant import Instant
+    from runner.judge.observed.fact_history import FactHistory
+
+
+def polled_at(memory: FactHistory, node: str, fact: str, t: float) -> float:
+    """Return when the value of a fact that was known at ``t`` had been requested from the node."""
+    polls = memory.visibility.polls.get(fact, {}).get(node, ())  # none if it comes with every sample
+    arrived = bisect_right(polls, t, key=lambda poll: poll[1])
+    return polls[arrived - 1][0] if arrived else t
+
+
+def _stale_poll_times(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
+    """Find the nodes whose value of ``fact`` is out of date, and return when each was last polled.
+
+    A value is out of date if another of the ``nodes`` was polled more than half a sampling interval later.
+    """
+    if not view.memory.visibility.polls.get(fact) or not nodes:
+        return {}
+    times = {node: polled_at(view.memory, node, fact, view.now.t) for node in nodes}
+    newest = max(times.values())
+    return {node: t for node, t in times.items() if t < newest - view.sample_s / 2}
+
+
+def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
+    """Return, for each node with an old response, the highest value of ``fact`` at the time of its poll.
+
+    This keeps an old response from looking like lag. For example, n1 reported height 100 two seconds ago,
+    when the highest was 101. The others are now at 105. The result for n1 is 101, so its lag is 1 rather than
+    5.
+    """
+    # Round the poll times, so that few maxima need to be computed.
+    older = {node: round(t, 1) for node, t in _stale_poll_times(view, fact, nodes).items()}
+    # Times within half a sampling interval count as the same sample.
+    top_by_time = {
+        t: max((view.memory.number(fact, node, t + view.sample_s / 2) or 0.0) for node in nodes)
+        for t in set(older.values())
+    }
+    return {node: top_by_time[t] for node, t in older.items()}
+
+
+def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, NodeEvidence]:
+    """Return a gap for each node whose value of ``fact`` is too old to compare with the other nodes'.
+
+    For example, n1 was last polled at 10 s and named itself the leader. At 12 s, n2 began to name another
+    leader. That is no disagreement, because n1 may have changed its answer too.
+    """
+    older = _stale_poll_times(view, fact, nodes)
+    if not older:
+        return {}
+    change_times = (
+        series[node].unchanged_since()
+        for series in (view.memory.series(fact), view.memory.texts.get(fact, {}))
+        for node in nodes
+        if node in series and node not in older
+    )
+    last_change = max(change_times, default=0.0) - view.sample_s / 2
+    text = f"has not reported {fact} since it changed at another node"
+    return {node: (Observed.GAP, text) for node, t in older.items() if t < last_change}

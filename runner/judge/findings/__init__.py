@@ -1,0 +1,1 @@
+"""The values that predicates and the judge exchange: evidence, findings, shares and time intervals."""

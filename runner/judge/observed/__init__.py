@@ -1,0 +1,1 @@
+"""What a run has shown so far: facts, blocks, processes, logs and the states of the nodes."""

@@ -1,0 +1,117 @@
+"""Blocks that were read again: up to when they prove a prefix intact, and which a node has lost. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+from typing import NamedTuple, Protocol
+
+from runner.judge.observed.block_ledger import Ledger
+from runner.judge.observed.snapshot import Point
+
+TURN_SAMPLES = 10
+"""Samples within which all of a node's anchors are read."""
+
+
+class _History(Protocol):
+    """The part of ``FactHistory`` that shows whether a node prunes."""
+
+    first_fault: float
+    sample_s: float
+    restarts: dict[str, list[float]]
+
+    @property
+    def ledgers(self) -> Mapping[str, Ledger]: ...
+
+    def number(self, fact: str, node: str, t: float) -> float | None: ...
+
+
+class Denial(NamedTuple):
+    """A node's response at ``t`` that it lacks a block which it had reported."""
+
+    t: float
+    block: Point
+    restart: float | None
+    """The restart since which the node has not served the block, if it restarted."""
+
+
+class Confirmations:
+    """The blocks of one fact that were read again at one node."""
+
+    def __init__(self) -> None:
+        self._reread_times: dict[Point, float] = {}
+        """Block → the last time at which it was read again and found unchanged, oldest first."""
+        self._progress_by_fault: dict[float, tuple[float, float]] = {}
+        """Start of a fault → where ``intact_until`` resumes: (time of the last examined read, its result)."""
+        self._denials: dict[Point, Denial] = {}
+        self._prunes_since = inf
+        """When a running process first dropped a block; -inf if that was before any fault."""
+
+    def add(self, t: float, point: Point) -> None:
+        """Record that a block was read again and found unchanged."""
+        self._reread_times.pop(point, None)
+        self._reread_times[point] = t
+        self._denials.pop(point, None)
+
+    def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
+        """Record that the node lacks a block. Once it is known to prune, that is expected."""
+        restart = max(memory.restarts.get(node, ()), default=-inf)
+        has_restarted = restart > self._reread_times.get(block, _first_report(memory, fact, node, block))
+        if t < memory.first_fault:
+            self._prunes_since = -inf
+        elif block in self._reread_times and not has_restarted:
+            self._prunes_since = min(self._prunes_since, t)
+        if t < self._prunes_since + TURN_SAMPLES * memory.sample_s:
+            self._denials.setdefault(block, Denial(t, block, restart if has_restarted else None))
+
+    def denials(self) -> list[Denial]:
+        """Return the denials of blocks that have not been served since, unless pruning explains them."""
+        return [one for one in self._denials.values() if one.restart is None or self._prunes_since == inf]
+
+    def is_loss(self, denial: Denial, memory: _History, fact: str, node: str) -> bool:
+        """Return whether the node has served a block that was both deeper and older than a denied one.
+
+        A node that prunes keeps a number of blocks or a period of time, so it would not do that. But it may
+        begin to prune with a restart: it then lacks the oldest blocks, and drops others while it runs.
+        """
+
+        def distance(block: Point, t: float) -> tuple[float, float]:
+            return (memory.number(fact, node, t) or 0) - block[0], t - _first_report(
+                memory, fact, node, block
+            )
+
+        depth, age_s = distance(denial.block, denial.t)
+        dropped = {one.block for one in self._denials.values() if one.restart and denial.restart is None}
+        served = (distance(block, t) for block, t in self._reread_times.items() if block not in dropped)
+        # The tip may move between its query and that of the block.
+        return any(deeper > depth + 1 and older_s > age_s for deeper, older_s in served)
+
+    def intact_until(self, node: str, anchor: float, begun: float, ledger: Ledger) -> float:
+        """Return until when a node is known to have kept its pre-fault chain; -inf if that was never shown.
+
+        The fault started at the time ``begun``, when the node was at the height ``anchor``. A block's hash
+        covers its ancestors. So if a block at or above ``anchor`` is read again unchanged, the chain below it
+        is unchanged too.
+
+        That block must itself be known to extend the pre-fault chain. It is if the node first reported it
+        before the fault, or at a time up to which the chain is already confirmed.
+        """
+        # Continue from the previous call for this fault: examine only the blocks that were reread since.
+        last_examined, confirmed_until = self._progress_by_fault.get(begun, (begun, -inf))
+        new_rereads = []  # newest first
+        for block, reread_at in reversed(self._reread_times.items()):
+            if reread_at <= last_examined:
+                break
+            new_rereads.append((block, reread_at))
+        for (height, digest), reread_at in sorted(new_rereads):  # from the lowest block up
+            first_reported_at = ledger.reports.get(height, {}).get(digest, {}).get(node, inf)
+            if height >= anchor and first_reported_at <= max(begun, confirmed_until):
+                confirmed_until = max(confirmed_until, reread_at)
+        if new_rereads:
+            _, last_examined = new_rereads[0]
+        self._progress_by_fault[begun] = last_examined, confirmed_until
+        return confirmed_until
+
+
+def _first_report(memory: _History, fact: str, node: str, block: Point) -> float:
+    return memory.ledgers[fact].reports.get(block[0], {}).get(block[1], {}).get(node, inf)

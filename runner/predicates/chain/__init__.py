@@ -1,0 +1,1 @@
+"""Predicates on blocks: agreement, safety, progress and proposals."""

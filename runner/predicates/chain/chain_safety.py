@@ -1,0 +1,696 @@
+"""Agreement and safety predicates on chain state. Points ``[height, hash]`` compare by height."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Mapping
+from math import inf
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar
+
+from pydantic import Field
+
+from faults.bounds import is_point
+from runner.judge.decision import observations, relations, time_alignment
+from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.judge.findings.share import names, parse_share
+from runner.judge.observed.block_ledger import Ledger
+from runner.judge.observed.branches import parallel_runs, rejoined_forks, unlinked_branches
+from runner.judge.observed.hashes import canonical, contrast, describe_values, short
+from runner.judge.observed.snapshot import EMPTY, Point
+from runner.predicates.chain.chain_comparison import ChainComparison, Disagreement
+from runner.predicates.chain.stored_finality import lost_only_unstored
+from runner.predicates.node_predicate import FactField, NodePredicate
+from runner.records.cause import Cause
+
+if TYPE_CHECKING:
+    from runner.judge.decision.view import View
+    from runner.judge.observed.fact_history import Decrease
+
+NO_HASH = "reports {0} without a hash"
+BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at common heights"
+MORE_HEIGHTS = "check that the nodes serve older blocks to the query by $height, or poll it more often"
+MAX_UNSHARED_HEIGHTS = 5
+"""The maximum number of consecutive heights that a node alone may report without causing a gap."""
+
+
+def no_points(fact: str) -> Evidence:
+    """Return the evidence for a fact that no node reported as a (height, hash) pair."""
+    return Evidence(
+        gaps=(
+            Gap(
+                f"no node reported {fact} as a height and a hash", f"map {fact}: [HEIGHT, HASH] in 'observe'"
+            ),
+        )
+    )
+
+
+def no_growth(fact: str, ledger: Ledger) -> Gap:
+    """Return the gap for a chain without any block that could have been in conflict, or lost."""
+    return Gap(
+        f"{fact} stayed at height {ledger.max_height} for the whole run",
+        f"wait for {fact} to rise in 'before: faults', or lengthen the run",
+    )
+
+
+def _comparison_remedy(view: View, fact: str) -> str:
+    """Return the remedy for nodes that reported no common height. Only queries by height are audited."""
+    return MORE_HEIGHTS if fact in view.memory.audited else BY_HEIGHT
+
+
+def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
+    """Return a caveat if an ``always`` check rests on blocks that the final audit did not read again."""
+    if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
+        return ()
+    reason = (
+        "it has no query by $height, or the run ended early"
+        if view.memory.has_final_audit
+        else "the journal is from an earlier version"
+    )
+    return (f"no final audit of {fact}: {reason}",)
+
+
+class Agree(NodePredicate, name="agree", short="fact"):
+    """Checks agreement: the targets report the same value of ``fact``.
+
+    Blocks (``[height, hash]``) agree if no target is more than ``lag`` heights behind the highest, and no two
+    targets have different hashes at the same height. A node on another chain does not count as the highest. A
+    single target is compared with the other running nodes.
+
+    Hexadecimal hashes are compared without regard to case and ``0x``. If the nodes split without a majority,
+    every node fails.
+    """
+
+    per_layer: ClassVar[bool] = True
+    fact: FactField
+    """Fact to compare, such as ``head`` or ``leader``."""
+    lag: Annotated[int, Field(ge=0)] | None = None
+    """Maximum distance behind the highest target. Default: 1 for blocks and 0 for numbers. Without it, a
+    number that keeps rising also agrees if every target has passed the previous sample's highest value."""
+    per: FactField | None = None
+    """Numeric fact, such as ``layer``, that serves as the height if ``fact`` has none."""
+
+    def charted_lag(self, *, of_blocks: bool) -> int | None:
+        """Return the allowed lag to show in the report's chart: ``lag``, which defaults to 1 for blocks."""
+        return 1 if self.lag is None and of_blocks else self.lag
+
+    def examine(self, view: View) -> Evidence:
+        """Check that the targets currently report the same value of ``fact``.
+
+        If there is only one target, it is compared with the other running nodes, but only the target is
+        judged.
+        """
+        nodes: dict[str, NodeEvidence] = {}
+        values: dict[str, Any] = {}
+        unobserved = observations.unobserved(view, self.needs().facts)
+        judged = self.judged(view)
+        for node in relations.compared(view, self, judged):
+            if node in unobserved:
+                nodes[node] = unobserved[node]
+                continue
+            value, gap = self._comparable_value(view, node)
+            if gap is None:
+                values[node] = value
+                nodes[node] = Observed.MATCH, "agrees"  # unless the comparison below overrides it
+            else:
+                nodes[node] = gap
+        disagreement = self._find_disagreement(view, values, total=len(nodes))
+        nodes |= disagreement.nodes
+        if self.share == "all":
+            # If at least half of the nodes have a conflicting value (``rivals``), no side counts as correct.
+            text = f"is on one side of a split in {self.fact} without a majority"
+            nodes |= relations.without_majority(nodes, disagreement.rivals, text)
+        all_have_values = len(values) == len(nodes)
+        evidence = Evidence(
+            summary="all agree",
+            mismatch=disagreement.reason,
+            nodes=nodes,
+            share=self.share,
+            remedy=_comparison_remedy(view, self.fact) if all_have_values else "",
+            distance=disagreement.distance,
+            unit=disagreement.unit,
+            causes=() if disagreement.fork is None else (Cause(kind="fork", height=disagreement.fork),),
+        )
+        return relations.about_targets(evidence, judged)
+
+    def _find_disagreement(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
+        """Compare the nodes' values: as chain tips if all are (height, hash), and otherwise as plain values.
+
+        ``total`` is the number of compared nodes, including those without a value.
+        """
+        if values and all(is_point(value) for value in values.values()):
+            tips = {node: (int(point[0]), canonical(str(point[1]))) for node, point in values.items()}
+            return self._compare_points(view, tips)
+        return self._compare_values(view, values, total)
+
+    def _comparable_value(self, view: View, node: str) -> tuple[Any, NodeEvidence | None]:
+        """Return the node's value of ``fact`` in the form in which it is compared.
+
+        If ``per`` is set, a plain value is paired with the fact that ``per`` names, as if the two were the
+        height and hash of a block. For example, with ``per: layer``, the value "abc" at layer 7 becomes (7,
+        "abc").
+
+        The result is (value, None), or (None, gap) if the node did not report one of these facts.
+        """
+        value = view.fact(node, self.fact)
+        if value is None:
+            return None, view.lacks(node, self.fact)
+        if self.per is None or is_point(value):
+            return value, None
+        height = view.fact(node, self.per)
+        if isinstance(height, bool) or not isinstance(height, int | float):
+            return None, view.lacks(node, self.per)
+        return (int(height), str(value)), None
+
+    def _compare_points(self, view: View, tips: dict[str, Point]) -> Disagreement:
+        """Check that the nodes' latest blocks (``tips``) are on one chain and at most ``lag`` heights apart.
+
+        Tips at different heights can be compared only through the blocks that the nodes reported earlier. The
+        ledger has those blocks.
+        """
+        memory = view.memory
+        if self.per is None or self.fact in memory.ledgers:
+            ledger = memory.ledgers.get(self.fact, Ledger())
+        else:
+            # The fact is a plain value. Treat it as a hash, and the fact that ``per`` names as its height.
+            ledger = memory.paired(self.fact, str(self.per))
+        lag = 1 if self.lag is None else self.lag
+        comparison = ChainComparison(view, self.fact, counter=self.per or self.fact, ledger=ledger, lag=lag)
+        return comparison.of(tips, needs_all=self.share == "all")
+
+    def _compare_values(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
+        """Find the nodes that disagree on a value that is not a block.
+
+        If ``lag`` is set and all values are numbers, they may differ by that much. Otherwise every node must
+        have the most common value, and those that do not are the ``rivals`` of the result.
+
+        ``total`` is the number of compared nodes, including those without a value.
+        """
+        if not values:
+            return Disagreement()
+        numbers = [
+            value
+            for value in values.values()
+            if isinstance(value, int | float) and not isinstance(value, bool)
+        ]
+        if self.lag and len(numbers) == len(values):
+            return self._compare_numbers(view, values, self.lag, total)
+        if self.lag is None and len(numbers) == len(values) and self._are_one_poll_apart(view, values):
+            return Disagreement()
+        disagreement = Disagreement()
+        texts = {
+            node: canonical(value) if isinstance(value, str) else str(value) for node, value in values.items()
+        }
+        if len(set(texts.values())) > 1:
+            # A node that last responded before the value changed elsewhere may have the new value by now.
+            # Report it as a gap, and do not compare it.
+            outdated = time_alignment.superseded(view, self.fact, values)
+            disagreement.nodes = outdated
+            texts = {node: text for node, text in texts.items() if node not in outdated}
+        most_common, _ = Counter(texts.values()).most_common(1)[0]
+        disagreement.rivals = {
+            node: (Observed.MISMATCH, f"has {contrast(value, most_common)}")
+            for node, value in texts.items()
+            if value != most_common
+        }
+        disagreement.nodes |= disagreement.rivals
+        disagreement.reason = f"{self.fact} differs: {describe_values(texts)}" if disagreement.rivals else ""
+        disagreement.distance = float(len(disagreement.rivals))
+        return disagreement
+
+    def _are_one_poll_apart(self, view: View, values: Mapping[str, float]) -> bool:
+        """Return whether a rising number differs only by what it has risen since the previous sample."""
+        lowest, (previous_t, _) = min(values.values()), view.memory.last_two_sample_times
+        if lowest == max(values.values()) or view.memory.interval(self.fact) is None:
+            return False
+        earlier = [view.memory.number(self.fact, node, previous_t) for node in values]
+        return all(value is not None and value < lowest for value in earlier)
+
+    def _compare_numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
+        """Find the nodes whose number is too far behind or ahead of the others.
+
+        A node agrees if its number is between ``reference - lag`` and ``reference``. The reference is
+        normally the highest number. It is lower if a few nodes are far ahead and ``share`` allows them to
+        fail.
+
+        ``total`` is the number of compared nodes, including those without a value.
+        """
+        reference = self._reference_value(sorted(values.values()), lag, total)
+        # A node that responded earlier than the others must not be blamed for their progress since then.
+        highest_when_polled = time_alignment.earlier_tops(view, self.fact, values)
+        behind: dict[str, float] = {}
+        for node, value in values.items():
+            expected = min(reference, highest_when_polled.get(node, reference))
+            behind[node] = expected - value
+        disagreement = Disagreement(distance=max(0.0, max(behind.values()) - lag), unit="heights")
+        for node, value in values.items():
+            if behind[node] > lag:
+                disagreement.nodes[node] = (
+                    Observed.MISMATCH,
+                    f"has {value:.15g}, {behind[node]:.15g} behind the highest",
+                )
+            elif value > reference:
+                disagreement.nodes[node] = (
+                    Observed.MISMATCH,
+                    f"has {value:.15g}, {value - reference:.15g} ahead of the others",
+                )
+        return disagreement
+
+    def _reference_value(self, ascending: list[float], lag: int, total: int) -> float:
+        """Choose the number from which each node's lag is measured. ``ascending`` has the nodes' numbers.
+
+        One node far ahead should not make all others fail. So choose the highest number with which enough of
+        the ``total`` nodes agree, as ``share`` requires. For example, with 10, 10, 11 and 50, a ``lag`` of 1
+        and a ``share`` of 75%, the result is 11.
+
+        Return the highest number if none has enough nodes, or if ``share`` has an upper limit.
+        """
+        share = parse_share(self.share)
+        if not share.is_capped:
+            for candidate in reversed(ascending):
+                within_lag = bisect_right(ascending, candidate) - bisect_left(ascending, candidate - lag)
+                if within_lag >= share.least(total):
+                    return candidate
+        return ascending[-1]
+
+
+class NoConflict(NodePredicate, name="no_conflict", short="fact"):
+    """Checks safety: no two targets reported different hashes for the same height at any time in the run.
+
+    ``share`` has no effect; exclude nodes with ``but``. A single target is compared with the other nodes. The
+    result is unknown if the chain stayed at height 0.
+
+    A target may report up to five consecutive blocks at heights that no other target reported. Those blocks
+    cannot be compared, so a conflict among them can be missed. On a chain without empty slots, a block that a
+    node merely lacks is no conflict; ``prefix_intact`` checks for that.
+    """
+
+    also_in_own_unit = True  # forks that fill different slots have checkpoints with the same number
+    cumulative: ClassVar[bool] = True
+    is_safety = True
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
+    fact: FactField
+    """Fact that gives a block as ``[height, hash]``, usually ``finalized``."""
+
+    def is_clean(self, view: View) -> bool:
+        """Check that no height has ever had two hashes."""
+        ledger = view.memory.ledgers.get(self.fact)
+        return ledger is None or not ledger.forked
+
+    def examine(self, view: View) -> Evidence:
+        """Find the lowest height with conflicting hashes, and the nodes that reported each."""
+        ledger, targets = view.memory.ledgers.get(self.fact), set(view.targets(self))
+        if ledger is None:
+            return no_points(self.fact)
+        compared_nodes = targets.union(relations.counterparts(view, self))
+        conflicts = _conflicts(ledger, targets, compared_nodes)
+        if not conflicts:
+            return self._coverage_evidence(view, ledger, compared_nodes)
+        height = min(conflicts)
+        # The sides of the conflict as (hash, nodes), largest first. All but the largest side are blamed.
+        sides = sorted(conflicts[height].items(), key=lambda side: -len(side[1]))
+        side_texts = _describe_sides(sides, ledger.reports[height])
+        suffix = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
+        first_seen_height = _first_observed_height(conflicts, ledger)
+        if first_seen_height != height:  # the violation is dated by this one
+            suffix += f", first seen at height {first_seen_height}"
+        majority_hash, _ = sides[0]
+        nodes: dict[str, NodeEvidence] = {
+            node: (Observed.MISMATCH, f"has {short(digest, [majority_hash])} at height {height}")
+            for digest, members in sides[1:]
+            for node in members
+        }
+        reason = f"conflict in {self.fact} at height {height}: {'; '.join(side_texts)}{suffix}"
+        return Evidence(
+            counterexample=reason,
+            nodes=nodes,
+            distance=float(len(conflicts)),
+            unit="heights",
+            causes=(Cause(kind="fork", height=height),),
+        )
+
+    def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
+        """Build the evidence for a run in which no conflicting hashes were found.
+
+        The absence of a conflict proves something only where hashes were compared. So a node passes only if
+        it reported hashes, and enough of them at heights that other nodes reported too. Any other node is
+        reported as a gap.
+        """
+        overlap = _HeightOverlap(self.fact, ledger, targets)
+        nodes: dict[str, NodeEvidence] = {}
+        remedy = ""
+        for node in view.ran(self):
+            if node not in ledger.latest:
+                if node in view.memory.series(self.fact):  # the node reported the fact as a plain number
+                    nodes[node] = Observed.GAP, NO_HASH.format(self.fact)
+                else:
+                    nodes[node] = view.lacks(node, self.fact)
+            elif reason := overlap.why_incomparable(node):
+                nodes[node] = Observed.GAP, reason
+                remedy = _comparison_remedy(view, self.fact)
+            else:
+                nodes[node] = Observed.MATCH, "has no conflicting hash"
+        # A chain that did not grow proves little. That is a caveat, and also a gap if it stayed at height 0.
+        standstill = no_growth(self.fact, ledger)
+        # A height was compared if several nodes reported the same hash for it.
+        compared_heights = sum(
+            any(len(reporters) > 1 for reporters in hashes.values()) for hashes in ledger.reports.values()
+        )
+        return Evidence(
+            summary=f"one hash at each of {len(ledger.reports)} heights",
+            nodes=nodes,
+            coverage=(Coverage(f"{self.fact} heights compared between nodes", compared_heights, minimum=0),),
+            gaps=() if ledger.max_height > 0 else (standstill,),
+            caveats=audit_caveats(view, self.fact) + (() if ledger.has_grown else (standstill.text,)),
+            remedy=remedy,
+            distance=0.0,
+            unit="heights",
+        )
+
+
+class _HeightOverlap:
+    """The extent to which the targets reported blocks of ``fact`` at the same heights."""
+
+    def __init__(self, fact: str, ledger: Ledger, targets: set[str]) -> None:
+        """Find the parts of each target's chain that could not be compared with another target's.
+
+        Hashes can be compared only at a shared height, which is one that at least two targets reported.
+        """
+        self._fact = fact
+        self._last_shared_height, self._unshared_heights = ledger.shared_heights(targets)
+        self._unlinked_branches = unlinked_branches(ledger, targets)
+        """Node → its latest blocks that are not known to be on the highest chain."""
+        self._parallel_ranges = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
+        """Node → the (first, last) height of a range in which it and other nodes had no height in common."""
+        self._top_heights = sorted(
+            max(self._last_shared_height.get(target, 0), *self._unshared_heights.get(target, ()), 0)
+            for target in targets & ledger.latest.keys()
+        )
+        """The greatest height that each target reported, in ascending order."""
+
+    def why_incomparable(self, node: str) -> str | None:
+        """Return why a conflict in this node's blocks could have been missed, or None if there is no reason.
+
+        Hashes can be compared only at a shared height, which is one that another node reported too. A node
+        needs at least one shared height. It also must not have more than ``MAX_UNSHARED_HEIGHTS`` blocks in a
+        row that were not compared.
+        """
+        # Case 1: the node's latest blocks are at heights that no other node reported.
+        several_nodes_reported = len(self._top_heights) > 1
+        if several_nodes_reported:
+            text = f"cannot be compared: it reported no {self._fact} at a height that the others reported"
+            if node not in self._last_shared_height:
+                return text
+            # Being ahead of all others is harmless, so count only up to the second-highest node.
+            highest_shareable = self._top_heights[-2]
+            unshared_count = sum(
+                height <= highest_shareable for height in self._unshared_heights.get(node, ())
+            )
+            if unshared_count > MAX_UNSHARED_HEIGHTS:
+                return f"{text} since height {self._last_shared_height[node]}"
+        # Case 2: the node and the highest chain have both grown since their last common block.
+        branch = self._unlinked_branches.get(node)
+        if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
+            return f"shares none of its last {branch.blocks} {self._fact} heights with the highest chain"
+        # Case 3: for a while, the node reported other heights than its peers, such as only the even ones.
+        if node in self._parallel_ranges:
+            first, last = self._parallel_ranges[node]
+            return (
+                f"shares none of its {self._fact} heights from {first} to {last} "
+                "with some of the nodes that passed them"
+            )
+        return None
+
+
+def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> dict[int, dict[str, list[str]]]:
+    """Return height → hash → reporters, for the heights at which the nodes in ``among`` differ.
+
+    At least one of the hashes must come from a target.
+    """
+    conflicts = {}
+    for height in ledger.forked:
+        by_hash = {
+            digest: [node for node in reporters if node in among]
+            for digest, reporters in ledger.rivals(height).items()
+        }
+        by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
+        if len(by_hash) > 1 and any(not targets.isdisjoint(nodes) for nodes in by_hash.values()):
+            conflicts[height] = by_hash
+    return conflicts
+
+
+def _first_observed_height(conflicts: Mapping[int, Mapping[str, list[str]]], ledger: Ledger) -> int:
+    """Return the height of the conflict that was observed first; the lowest height wins a tie.
+
+    ``conflicts`` maps height → hash → the nodes that reported it.
+    """
+    return min(
+        conflicts, key=lambda height: (_observed_at(conflicts[height], ledger.reports[height]), height)
+    )
+
+
+def _observed_at(sides: Mapping[str, list[str]], times: Mapping[str, Mapping[str, float]]) -> float:
+    """Return the time at which a second hash was reported for a height."""
+    return sorted(min(times[digest][node] for node in nodes) for digest, nodes in sides.items())[1]
+
+
+def _describe_sides(
+    ranked: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]
+) -> list[str]:
+    """Describe who reported which hash at a height. A node that replaced its block is named only once.
+
+    ``ranked`` lists (hash, nodes), largest side first. ``times`` maps hash → node → time of the report.
+    """
+    nodes_by_hash_sequence = _group_by_hash_sequence(ranked, times)
+    leading_hashes = [digest for digest, _ in ranked[:3]]  # abbreviations show where they differ from these
+    parts = []
+    # The nodes that replaced their block, and so have several hashes, come last.
+    for digests, members in sorted(nodes_by_hash_sequence.items(), key=lambda side: len(side[0]) > 1):
+        present_verb = "has" if len(members) == 1 else "have"
+        verb = "had" if len(digests) > 1 else present_verb
+        hash_texts = ", then ".join(short(digest, leading_hashes) for digest in digests)
+        parts.append(f"{names(members, 5)} {verb} {hash_texts}")
+    return parts
+
+
+def _group_by_hash_sequence(
+    sides: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]
+) -> dict[tuple[str, ...], list[str]]:
+    """Group the nodes by the hashes that they reported at one height, in the order of their reports.
+
+    ``sides`` lists (hash, nodes). ``times`` maps hash → node → time of the report.
+    """
+    digests_by_node: dict[str, list[str]] = {}
+    for digest, members in sides:
+        for node in members:
+            digests_by_node.setdefault(node, []).append(digest)
+    nodes_by_hash_sequence: dict[tuple[str, ...], list[str]] = {}
+    for node, node_digests in digests_by_node.items():
+        in_order = sorted((times[digest][node], digest) for digest in node_digests)
+        nodes_by_hash_sequence.setdefault(tuple(digest for _, digest in in_order), []).append(node)
+    return nodes_by_hash_sequence
+
+
+def _is_in_window(view: View, decrease: Decrease) -> bool:
+    """Return whether a decrease of a fact at a node counts against the expectation's window.
+
+    It normally counts if it was seen after the window opened. But an ``after`` window opens only once all
+    restarted nodes respond again, and a node's first response may already show the decrease. So there, any
+    decrease also counts if the node restarted between the start of the fault and that decrease.
+    """
+    fault_start = view.begun
+    restarts = view.memory.restarts.get(decrease.node, ()) if view.phase == "after" else ()
+    has_restarted = any(fault_start <= t and view.memory.before_start(t) < decrease.t for t in restarts)
+    return decrease.t >= view.opening_for(decrease.node) or has_restarted
+
+
+class NeverBack(NodePredicate, name="never_back", short="fact"):
+    """Checks monotonicity: ``fact`` never decreased at a target, and no reported block was replaced.
+
+    A node's history is reset when a fault wipes its disk.
+    """
+
+    cumulative: ClassVar[bool] = True
+    is_safety = True
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
+    fact: FactField
+    """Fact that must not decrease: a number, or a block as ``[height, hash]``."""
+
+    def is_clean(self, view: View) -> bool:
+        """Check that the fact never decreased, and no block was replaced, at any node."""
+        return self.share == "all" and not view.memory.decreases.get(self.fact)
+
+    def examine(self, view: View) -> Evidence:
+        """Check that no target's ``fact`` decreased in the window, and that no target replaced a block.
+
+        A target that did is reported with its first such event. A target that may have replaced a block
+        between two samples is reported as a gap.
+        """
+        ledger = view.memory.ledgers.get(self.fact)
+        # The nodes that reported the fact, as a number (``series``) or as a block (``ledger``).
+        reporting = view.memory.series(self.fact).keys() | (ledger.latest if ledger else ())
+        nodes = {
+            node: (Observed.MATCH, "never went back") if node in reporting else view.lacks(node, self.fact)
+            for node in view.ran(self, self.fact)
+        }
+        all_decreases = view.memory.decreases.get(self.fact, ())
+        in_window = [
+            decrease for decrease in all_decreases if decrease.node in nodes and _is_in_window(view, decrease)
+        ]
+        # A restarted node may go back to the last finalized block that it had stored.
+        decreases = [decrease for decrease in in_window if not self._is_resumption(view, decrease)]
+        decreased_nodes = {decrease.node for decrease in all_decreases}
+        # If two nodes had different blocks at height 5, but the same block at height 8, one of them must have
+        # replaced its block at height 5. It is unknown which one, so both get a gap.
+        possible_replacements = rejoined_forks(ledger, view.begun, decreased_nodes) if ledger else ()
+        for node, height in possible_replacements:
+            if node in nodes:
+                text = f"may have replaced its block at height {height}, where nodes on its chain had another"
+                nodes[node] = (Observed.GAP, text)
+        # In reverse, so that a node's earliest decrease is the one that remains.
+        for decrease in reversed(decreases):
+            nodes[decrease.node] = (
+                Observed.MISMATCH,
+                f"{self.fact} {decrease.text} at {view.at(decrease.t)}",
+            )
+        return Evidence(
+            summary=f"{self.fact} never went back",
+            nodes=nodes,
+            share=self.share,
+            gaps=(no_growth(self.fact, ledger),) if ledger and ledger.max_height == 0 else (),
+            caveats=audit_caveats(view, self.fact),
+            distance=float(len(decreases)),
+            unit="times",
+        )
+
+    def _is_resumption(self, view: View, decrease: Decrease) -> bool:
+        """Return whether a decrease is harmless, because a restarted node resumed from its stored state.
+
+        A beacon node reports a finalized block before it writes the block to disk. After a restart, it may
+        therefore go back to the last block that it stored. This excuses a decrease only if the node restarted
+        between its previous report and the decrease. It never excuses a replaced block.
+        """
+        series = view.memory.series(self.fact).get(decrease.node)
+        if decrease.is_replacement or series is None:
+            return False
+        earlier_times = (
+            t
+            for t, value in zip(series.times, series.values, strict=True)
+            if t < decrease.t and value is not None
+        )
+        previous_value_at = max(earlier_times, default=decrease.t)
+        return lost_only_unstored(view, self.fact, decrease.node, since=previous_value_at, t=decrease.t)
+
+
+class FreshFinal(NodePredicate, name="fresh_final"):
+    """Checks that finality has resumed: each target has finalized a block above every height reported before
+    the window opened. In ``during`` and ``always``, that must happen by the window's end.
+    """
+
+    awaits_witness = True
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
+    fact: FactField = "finalized"
+    """Fact that gives the last finalized block or its height."""
+
+    def is_cumulative(self) -> bool:
+        """Return True, because the block is awaited until the window's end."""
+        return True
+
+    def examine(self, view: View) -> Evidence:
+        """Check that each target has finalized a block above the greatest height when the window opened.
+
+        ``fact`` may have another unit than the heights, such as epochs instead of slots. The finalized
+        block's height is then found by its hash, among the blocks that nodes reported as ``head``.
+        """
+        has_same_unit = self._counts_like_head(view)
+        height_facts = ("height", "head", self.fact) if has_same_unit else ("height", "head")
+        start = self._start(view)
+        start_height = view.memory.highest(height_facts, start)
+        if start_height is None:
+            return Evidence(
+                gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
+            )
+        # Look up the finalized blocks by hash, except those whose own number shows that they are fresh.
+        look_up_to = start_height if has_same_unit else inf
+        finalized_head_heights = self._in_head_units(view, look_up_to)
+        nodes: dict[str, NodeEvidence] = {}
+        shortfall = 0.0  # the most heights that any node still has to finalize
+        for node in self.judged(view):
+            finalized = view.memory.number(self.fact, node, view.now.t)
+            if finalized is None:
+                nodes[node] = view.lacks(node, self.fact)
+                continue
+            head_height = finalized_head_heights.get(node)
+            if head_height is not None and head_height > start_height:
+                # The hash shows that the block is fresh. Continue with the height that it had as a head.
+                finalized = max(head_height, finalized) if has_same_unit else head_height
+            elif not has_same_unit:
+                nodes[node] = self._not_fresh(view, node, finalized, start)
+                continue
+            shortfall = max(shortfall, start_height + 1 - finalized)
+            outcome = Observed.MATCH if finalized > start_height else Observed.MISMATCH
+            nodes[node] = (
+                outcome,
+                f"{self.fact} is at {finalized:.15g}, newer than {start_height:.15g} wanted",
+            )
+        summary = f"{self.fact} is newer than height {start_height:.15g}"
+        return Evidence(summary=summary, nodes=nodes, share=self.share, distance=shortfall, unit="heights")
+
+    def _start(self, view: View) -> float:
+        """Return when the heights at the window's opening were known. An earlier poll may lack a block."""
+        if view.phase != "after" or view.onset is not None:
+            return view.effect(first=True)
+        return min((view.first_inside(node, "height", view.since) for node in view.running()), default=inf)
+
+    def _counts_like_head(self, view: View) -> bool:
+        """Return whether ``fact``, ``head`` and ``height`` have the same unit, as far as they declare one."""
+        units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
+        declared_units = units - {""}
+        return len(declared_units) < 2
+
+    def _not_fresh(self, view: View, node: str, finalized: float, start: float) -> NodeEvidence:
+        """Decide between a mismatch and a gap for a node whose finalized block is not known to be fresh.
+
+        This is used if ``fact`` has another unit than ``head``, and the block's hash matches no head that is
+        newer than the window. ``finalized`` is the block's number.
+
+        The block is certainly old if its hash matches an older head, or if its number was already finalized
+        when the window opened. That is a mismatch. Otherwise its age is unknown, which is a gap.
+        """
+        heads = view.memory.ledgers.get("head", Ledger())
+        finalized_ledger = view.memory.ledgers.get(self.fact, Ledger())
+        was_reported_as_head = False
+        if node in finalized_ledger.tip:
+            _, finalized_hash = finalized_ledger.tip[node]
+            was_reported_as_head = any(finalized_hash in hashes for hashes in heads.reports.values())
+        finalized_before = view.memory.highest((self.fact,), start)
+        if was_reported_as_head or (finalized_before is not None and finalized <= finalized_before):
+            return Observed.MISMATCH, f"{self.fact} is at {finalized:.15g}, a block from before the window"
+        return Observed.GAP, f"has a {self.fact} block that no node reported as its head"
+
+    def _in_head_units(self, view: View, highest: float) -> dict[str, int]:
+        """Return the height of each node's latest finalized block, in the unit that ``head`` uses.
+
+        A beacon chain numbers its finalized blocks by epoch and its heads by slot, so only the hash links the
+        two. For example, if n1 finalized hash A as epoch 3, and any node reported A as its head at slot 96,
+        the result has ``{n1: 96}``.
+
+        Finalized blocks are ignored if they were never reported as a head, or their number is above
+        ``highest``.
+        """
+        # Both map a height or number → hash → the nodes that reported it.
+        heads = view.memory.ledgers.get("head", Ledger()).reports
+        finalized = view.memory.ledgers.get(self.fact, Ledger()).reports
+        head_heights = {
+            digest: height for height, hashes in heads.items() for digest in hashes if digest != EMPTY
+        }
+        height_by_node: dict[str, int] = {}
+        # In ascending order, so that a node's latest block overwrites its earlier ones.
+        for number in sorted(number for number in finalized if number <= highest):
+            for digest in finalized[number].keys() & head_heights.keys():
+                reporters = finalized[number][digest]
+                height_by_node |= dict.fromkeys(reporters, head_heights[digest])
+        return height_by_node

@@ -1,0 +1,59 @@
+"""The finalized block that a node must still have after a restart.
+
+A beacon node's fork choice finalizes at the start of an epoch, but stores that only with the next block,
+whose state then has the same checkpoint. A node that is killed in between resumes from the previous one.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from runner.judge.decision.view import View
+
+
+def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float) -> bool:
+    """Return whether a restart excuses a drop in a node's finalized height ``fact``.
+
+    A beacon node reports a finalized block before it stores it. For example, it reports slot 96 as
+    ``finalized_slot`` while it has stored only slot 64. After a restart it may go back to 64, but no further.
+
+    So the result is True if the node restarted between ``since`` and ``t``, and is at or above its stored
+    block at ``t``. A block counts as stored if the node had also reported it as its checkpoint
+    (``finalized``) before the restart.
+    """
+    memory, declared = view.memory, view.memory.layers.of(node)
+    checkpoint = fact.rpartition("_")[0]  # "finalized" for "finalized_slot"
+    restarts = [restart for restart in memory.restarts.get(node, ()) if since <= restart <= t]
+    # ``fact`` must be the checkpoint's equivalent in the unit of ``head``, such as slots instead of epochs.
+    if not restarts or not checkpoint or declared.in_head_units(checkpoint) != fact:
+        return False
+    stored_height = _stored_height(view, node, fact, checkpoint, restarted_at=restarts[-1])
+    if stored_height is None:
+        return False
+    height_after_restart = memory.number(fact, node, t) or 0.0
+    return height_after_restart >= stored_height
+
+
+def _stored_height(view: View, node: str, fact: str, checkpoint: str, restarted_at: float) -> int | None:
+    """Return the height of the last finalized block that a node had stored when it restarted.
+
+    A block counts as stored once the node has reported it in the fact ``checkpoint``, such as ``finalized``.
+    That fact may count in epochs, while the result must be in the unit of ``fact``, such as
+    ``finalized_slot``. So the stored blocks are looked up by hash among the blocks of ``fact``. Return None
+    if none is found there.
+    """
+    blocks, checkpoints = view.memory.ledgers.get(fact), view.memory.ledgers.get(checkpoint)
+    if blocks is None or checkpoints is None:
+        return None
+    # ``reports`` maps height → hash → reporting node → the time of its first report.
+    stored_hashes = {
+        digest
+        for reports_by_hash in checkpoints.reports.values()
+        for digest, report_times in reports_by_hash.items()
+        if node in report_times and report_times[node] < restarted_at
+    }
+    return max(
+        (height for height, hashes in blocks.reports.items() if not stored_hashes.isdisjoint(hashes)),
+        default=None,
+    )

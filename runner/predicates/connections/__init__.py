@@ -1,0 +1,1 @@
+"""Predicates on the connections between nodes."""

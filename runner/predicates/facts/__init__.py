@@ -1,0 +1,1 @@
+"""Predicates on the values of facts: bounds, filters and constancy."""

@@ -1,0 +1,77 @@
+"""Distinguishes a height, which a restarted node replays, from a counter that restarts from zero."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from itertools import pairwise
+from typing import TYPE_CHECKING
+
+from runner.judge.observed.time_series import COUNTER_SUFFIX
+
+if TYPE_CHECKING:
+    from runner.judge.decision.view import View
+    from runner.judge.observed.time_series import Series
+
+PACE_FACTOR = 3.0
+"""How much faster or slower than before a restart a counter may rise."""
+_POSITION = re.compile(
+    "height|head|block|final|justified|slot|epoch|round|layer|level|ledger|checkpoint|tip|index|commit|applied"
+    "|seq|revision|version|term|view|offset|lsn|zxid"
+)
+
+
+def is_position(view: View, fact: str) -> bool:
+    """Return whether a fact is a height or the like, by its blocks, its unit or its name."""
+    if view.memory.ledgers.get(fact) or view.memory.layers.unit(fact, view.roster.names):
+        return True
+    return not fact.endswith(COUNTER_SUFFIX) and _POSITION.search(fact) is not None
+
+
+def counters(view: View, fact: str) -> dict[str, Series[float]]:
+    """Return the count, across restarts, of each node whose counter has restarted from zero."""
+    series, highs = view.memory.series(fact), view.memory.highs(fact)
+    if highs is series or is_position(view, fact):
+        return {}
+    totals = view.memory.totals(fact)
+    fallen = (node for node in series if highs[node] is not series[node])
+    return {node: totals[node] for node in fallen if _counts_from_zero(view, fact, node, highs[node])}
+
+
+def hidden_count(view: View, node: str, fact: str) -> float:
+    """Return what a ``…_total`` lacks if it was reset at the restarts across which it did not fall."""
+    series = view.memory.series(fact).get(node) if fact.endswith(COUNTER_SUFFIX) else None
+    if series is None:
+        return 0.0
+    restarts = [t for t in view.memory.restarts.get(node, ()) if t > view.memory.first_fault]
+    falls = [fall.t for fall in view.memory.decreases.get(fact, ()) if fall.node == node]
+    hidden = 0.0
+    for started, following in pairwise([*restarts, view.now.t]):
+        stopped_at, seen_at = view.memory.stop_before(node, started), view.first_inside(node, fact, started)
+        is_reported = seen_at <= following and series.at(seen_at) is not None
+        if is_reported and not any(stopped_at <= t <= seen_at for t in falls):
+            # The new process may answer a poll that is dated just before its start.
+            hidden += series.before(started - view.sample_s) or 0.0
+    return hidden
+
+
+def new_values(view: View, fact: str) -> Mapping[str, Series[float]]:
+    """Return for each node the series whose rises are progress: its running maximum, or its count."""
+    highs, counts = view.memory.highs(fact), counters(view, fact)
+    return {**highs, **counts} if counts else highs
+
+
+def _counts_from_zero(view: View, fact: str, node: str, high: Series[float]) -> bool:
+    """Return whether a node's value is what its present process would have counted from 0."""
+    if fact.endswith(COUNTER_SUFFIX):
+        return True
+    now, starts = view.now.t, view.memory.states.starts(node)
+    start = next((start for start in reversed(starts) if start.began <= now), None)
+    value, first = view.memory.series(fact)[node].last(), high.first(0.0)
+    if start is None or value is None or first is None or first[0] >= starts[0].commanded:
+        return False
+    pace = ((high.before(starts[0].commanded) or 0.0) - first[1]) / (starts[0].commanded - first[0])
+    interval = view.memory.interval(fact)
+    slack_s = view.sample_s + (interval.rise_s if interval else 0.0)
+    least_s, most_s = now - min(now, start.end) - 2 * slack_s, now - start.began + slack_s
+    return pace * least_s / PACE_FACTOR <= value <= pace * most_s * PACE_FACTOR

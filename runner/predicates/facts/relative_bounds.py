@@ -1,0 +1,175 @@
+"""Baselines for bounds such as ``memory <= 150% of before``: the values before the first fault."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Callable, Hashable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import groupby, pairwise
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
+
+from faults.bounds import Incomparable, absolute, as_number
+from faults.fields import Bound, Relative
+from runner.judge.decision.time_alignment import polled_at
+from runner.judge.findings.evidence import NodeEvidence, Observed
+from runner.predicates.facts.counters import PACE_FACTOR, is_position
+
+if TYPE_CHECKING:
+    from runner.judge.decision.view import View
+    from runner.judge.observed.snapshot import Snapshot
+
+MIN_READINGS = 3
+"""The fewest readings that are robust to one outlier."""
+Reading = tuple[float, float]
+"""A time and a value."""
+
+
+class Level(NamedTuple):
+    """A node's values before the first fault. The ``peak`` applies for at most ``peak_s`` at a time."""
+
+    usual: float
+    peak: float
+    peak_s: float = 0.0
+
+
+@dataclass
+class Baselines:
+    """Each node's level, and the ``values`` that apply at the sample ``at``."""
+
+    levels: Mapping[str, Level]
+    at: float | None = None
+    values: Mapping[str, float] = field(default_factory=dict)
+
+
+def is_early(view: View) -> bool:
+    """Return whether the baseline lies ahead. Until then, a trigger compares with the steady state."""
+    memory = view.memory
+    if memory.samples_before_fault is not None:
+        return False
+    return memory.steady_samples is None or (memory.has_steps and view.phase != "trigger")
+
+
+def without_baseline(view: View, fact: str) -> NodeEvidence:
+    """Describe a node that has no baseline."""
+    if is_early(view):
+        return Observed.PENDING, f"has no baseline of {fact} until the first fault"
+    return Observed.GAP, f"has no baseline: it had no {fact} as a number before the first fault"
+
+
+def baselines(
+    view: View, bound: Bound, read: Callable[[View], Mapping[str, Any]], key: Hashable = None
+) -> Mapping[str, float]:
+    """Return the baselines of a relative bound, by node. ``read`` returns the nodes' values in a view.
+
+    The result is cached; ``key`` identifies whatever else ``read`` depends on.
+    """
+    memory = view.memory
+    if is_early(view):
+        return {}
+
+    def numbers(sample: Snapshot) -> dict[str, float]:
+        values = read(replace(view, now=sample, phase="before")).items()
+        return {
+            node: number for node, value in values if (number := as_number(bound.fact, value)) is not None
+        }
+
+    cache_key = (bound, memory.prefix, key)
+    if cache_key not in memory.fact_baselines:
+        samples = (
+            memory.steady_samples if memory.samples_before_fault is None else memory.samples_before_fault
+        )
+        readings: dict[str, dict[float, float]] = {}
+        for sample in samples or ():
+            for node, number in numbers(sample).items():
+                readings.setdefault(node, {})[polled_at(memory, node, bound.fact, sample.t)] = number
+        memory.fact_baselines[cache_key] = Baselines(
+            {
+                node: _level(view, bound, node, _with_earlier_polls(view, bound.fact, node, by_time))
+                for node, by_time in readings.items()
+            }
+        )
+    known: Baselines = memory.fact_baselines[cache_key]
+    if known.at != view.now.t:
+        lasting = _lasting_peaks(view, bound, known.levels, numbers)
+        known.at = view.now.t
+        known.values = {n: level.usual if n in lasting else level.peak for n, level in known.levels.items()}
+    return known.values
+
+
+def _lasting_peaks(
+    view: View, bound: Bound, levels: Mapping[str, Level], numbers: Callable[[Snapshot], Mapping[str, float]]
+) -> set[str]:
+    """Return the nodes whose value has been beyond the usual level's limit for too long to be a peak."""
+    sign = 1 if _limits_from_above(bound) else -1
+    try:
+        limits = {
+            node: cast(float, absolute(bound, level.usual, view.units).value)
+            for node, level in levels.items()
+            if level.peak != level.usual
+        }
+    except Incomparable:
+        return set()
+    lasting = set()
+    for sample in [view.now, *(one for one in reversed(view.memory.recent_samples) if one.t < view.now.t)]:
+        if not limits:
+            break
+        values = numbers(sample)
+        limits = {
+            node: limit for node, limit in limits.items() if sign * (values.get(node, limit) - limit) > 0
+        }
+        lasting |= {node for node in limits if view.now.t - sample.t >= levels[node].peak_s}
+        limits = {node: limit for node, limit in limits.items() if node not in lasting}
+    return lasting
+
+
+def _with_earlier_polls(view: View, fact: str, node: str, by_time: Mapping[float, float]) -> list[Reading]:
+    """Return the readings in order, with older ones if the fact is polled too rarely for the samples."""
+    readings = sorted(by_time.items())
+    for requested, arrived in reversed(view.memory.visibility.polls.get(fact, {}).get(node, ())):
+        if requested < readings[0][0] and len(readings) < MIN_READINGS:
+            values = view.memory.values(fact, node, arrived)
+            if values and (number := as_number(fact, values[0][1])) is not None:
+                readings.insert(0, (requested, number))
+    return readings
+
+
+def _level(view: View, bound: Bound, node: str, readings: Sequence[Reading]) -> Level:
+    """Return a counter's last value or the recent median, and a peak that was reached twice."""
+    # Mirror a lower limit, so that the limit is always above the values.
+    sign = 1 if _limits_from_above(bound) else -1
+    end, last = readings[-1]
+
+    def latest(holds: int) -> list[float]:
+        count = sum(t >= end - holds * view.lately_s for t, _ in readings)
+        return [value for _, value in readings[-max(count, MIN_READINGS) :]]
+
+    def median(holds: int) -> float:
+        return statistics.median_low(sign * value for value in latest(holds))
+
+    is_counting = len(readings) < MIN_READINGS or _is_counting(view, bound.fact, node, latest(2))
+    base = sign * last if is_counting else median(1)
+    runs = [list(run) for is_above, run in groupby(readings, lambda r: sign * r[1] > base) if is_above]
+    if len(runs) < 2:
+        return Level(sign * base, sign * base)
+    peak = sorted(max(sign * value for _, value in run) for run in runs)[-2]
+    lasts_s = sorted(run[-1][0] - run[0][0] for run in runs)[-2] + (end - readings[-2][0])
+    usual = min(peak, max(base, median(2)))
+    return Level(sign * usual, sign * peak, 2 * max(view.lately_s, lasts_s))
+
+
+def _is_counting(view: View, fact: str, node: str, values: Sequence[float]) -> bool:
+    """Return whether the values only rise, and the last rise is no outlier. Their median would lag behind."""
+    *earlier, last = (b - a for a, b in pairwise(values))
+    if min(*earlier, last) < 0:
+        return False
+    if any(earlier):
+        return last <= PACE_FACTOR * max(earlier)
+    return last == 1 and node in view.memory.series(fact) and is_position(view, fact)
+
+
+def _limits_from_above(bound: Bound) -> bool:
+    relative = bound.value
+    assert isinstance(relative, Relative)
+    if relative.percent != 100:
+        return relative.percent > 100
+    return bound.op in ("<=", ">") if relative.offset is None else relative.sign > 0

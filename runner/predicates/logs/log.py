@@ -1,0 +1,255 @@
+"""The ``log`` predicate: a node logged a line that matches a pattern."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from math import inf
+from typing import Annotated, Any, ClassVar, Self
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from faults.fields import problem
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.judge.findings.share import ShareField, names
+from runner.judge.observed.log_index import Line, Loss
+from runner.judge.observed.planned_halts import DATING_S
+from runner.predicates.node_predicate import NodePredicate
+
+RESOLUTION_S = 0.25
+"""An expected line may precede its window by this much: nodes react before a fault is verified."""
+REPORT_LAG_S = 2.5
+"""While a run is in progress, the latest report on a log may be this old."""
+_OVERWRITE_NOTICED_S = 1.0
+_NOT_READ = Gap("its log is not read", "set the node's 'log' to a regular file that the agent can read")
+_LOSSES = {
+    "truncated": Gap(
+        "its log was truncated",
+        "rotate the log by renaming it, or keep an uncompressed copy next to it (such as node.log.1)",
+    ),
+    "unreadable": Gap("its log could not be read", "check the file system that holds the log"),
+    "unsearchable": Gap(
+        "its log had a line too long for this expression", "use 'text', or a simpler regular expression"
+    ),
+    "flood": Gap(
+        "its message IDs were too many or too long",
+        "match only a sample of the IDs, such as those ending in 0",
+    ),
+    "unreachable": Gap("its host did not deliver the log", "check the connection to the host and run again"),
+}
+
+
+def regular_expression(value: Any) -> Any:
+    """Validate a field that holds a regular expression."""
+    if isinstance(value, str):
+        try:
+            re.compile(value)
+        except re.error as e:
+            raise problem("regex", "{v} is not a regular expression: {e}", v=repr(value), e=str(e)) from None
+    return value
+
+
+class Log(NodePredicate, name="log", short="text"):
+    """Checks that a target logged a line that contains ``text`` or matches ``match``.
+
+    The default is ``share: any``, so ``not`` means that no target logged such a line. Colour codes are
+    ignored. In ``during``, lines count from the start of the fault, regardless of ``within``.
+    """
+
+    awaits_witness = True
+    report_chart = "log"
+    cumulative: ClassVar[bool] = True
+    text: Annotated[str, Field(min_length=1, max_length=500)] | None = None
+    """Literal text to search for. Set either ``text`` or ``match``. It is found in lines of any length."""
+    match: Annotated[str, BeforeValidator(regular_expression), Field(min_length=1, max_length=500)] | None = (
+        None
+    )
+    """Regular expression to search for, in Python syntax. A line that is longer than 4 MiB, or takes more
+    than 0.5 s of CPU time to search, is a coverage gap.
+    """
+    share: ShareField = "any"
+    """How many targets must log a matching line."""
+
+    @model_validator(mode="after")
+    def _one_pattern(self) -> Self:
+        if (self.text is None) == (self.match is None):
+            raise problem("log", "'log' needs exactly one of 'text' and 'match' (a regular expression)")
+        return self
+
+    @property
+    def pattern(self) -> str:
+        """The declared text or expression, as it appears in the journal's ``log`` events."""
+        return self.text if self.text is not None else str(self.match)
+
+    @property
+    def expression(self) -> str:
+        """The regular expression to watch logs for."""
+        return re.escape(self.text) if self.text is not None else str(self.match)
+
+    def watched_patterns(self) -> dict[str, str]:
+        """Map the pattern's name in the journal to the regular expression to watch logs for."""
+        return {self.pattern: self.expression}
+
+    def examine(self, view: View) -> Evidence:
+        """Find the targets that logged the pattern in the window, and the gaps in the other logs."""
+        # In ``during``, lines count from when the fault first took effect, not from the window's start.
+        since = view.since if view.first_onset is None else view.first_onset
+        nodes: dict[str, NodeEvidence] = {}
+        matches, gaps = [], []
+        for node in view.targets(self):
+            line_or_gap = self._search(view, node, since) or log_gap(view, node, self.pattern, since)
+            if isinstance(line_or_gap, Line):
+                nodes[node] = Observed.MATCH, f"logged it at {view.at(line_or_gap.end)}"
+                matches.append(
+                    (line_or_gap.end, f"{node} logged {line_or_gap.text!r} at {view.at(line_or_gap.end)}")
+                )
+            elif line_or_gap:
+                nodes[node] = Observed.GAP, line_or_gap.text
+                gaps.append(line_or_gap)
+            else:
+                nodes[node] = Observed.MISMATCH, f"did not log {self.pattern!r}"
+        without_match = [node for node, (outcome, _) in nodes.items() if outcome is Observed.MISMATCH]
+        _, earliest_match_text = min(matches, default=(inf, ""))
+        # The caveats concern the logs without a match, which are irrelevant once ``share: any`` is met.
+        is_any_met = bool(matches) and self.share == "any"
+        caveats = () if is_any_met else tuple(_caveats(view, self.pattern, without_match, since))
+        return Evidence(
+            nodes=nodes,
+            share=self.share,
+            summary=earliest_match_text,
+            coverage=_coverage(view, list(nodes), gap_count=len(gaps)),
+            remedy=gaps[0].remedy if gaps else "",
+            caveats=caveats,
+        )
+
+    def _search(self, view: View, node: str, since: float) -> Line | Gap | None:
+        """Return the node's first matching log line in the window that starts at ``since``, or None.
+
+        The time of a line is only known as an interval, from its ``start`` to its ``end``. If that interval
+        crosses an edge of the window, the line may have been written outside. If all matching lines are like
+        that, return a gap.
+        """
+        logs = view.memory.logs
+        search_start, accepted_from = self._earliest_times(view, node, since)
+        borderline, is_forbidden = None, view.negated or self.has_capped_share()
+        for line in logs.lines(node, self.pattern, search_start, view.until):
+            if is_forbidden and view.memory.processes.halts.includes(node, line.end, DATING_S):
+                continue  # an old version reports its planned halt as a failure
+            if accepted_from <= line.start and line.end <= view.until:
+                return line
+            borderline = borderline or line
+        if borderline is None:
+            return None
+        return Gap(
+            f"logged {borderline.text!r} {_between(view, borderline)}, which may be outside the window",
+            "move the window's edge away from this line with 'within' or 'for'",
+        )
+
+    def _earliest_times(self, view: View, node: str, since: float) -> tuple[float, float]:
+        """Return how far before the window's start, ``since``, a node's log line may count.
+
+        A node may log its reaction to a fault before Seatrial has verified the fault and opened the window.
+        So a line may be up to ``RESOLUTION_S`` early. This does not apply to a forbidden line. Nor does it
+        apply if the node also logged the line in the second before, because the line may then be routine.
+
+        The result has two times. The log is searched from the first. A line that is found is certain to count
+        only if it cannot have been written before the second.
+        """
+        if view.negated and view.phase == "after":  # a stop that has just ended belongs to the recovery
+            own = (stop for stop in view.memory.processes.graceful_stops if stop.node == node)
+            stops = (stop.began for stop in own if stop.began <= since <= stop.end + RESOLUTION_S)
+            began = min((t for t in stops if t >= view.begun - DATING_S), default=since)
+            return began, min(began - (DATING_S if began < since else 0.0), view.opening_for(node))
+        if view.negated:
+            return since, since
+        # A reaction cannot precede the start of the fault (``view.begun``).
+        reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
+        previous_lines = view.memory.logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
+        if any(line.end < reaction_start for line in previous_lines):
+            return since, since
+        return reaction_start, since - RESOLUTION_S
+
+
+def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
+    """Return why a line that matches ``pattern`` could have been missed in the node's log, or None."""
+    logs = view.memory.logs
+    if node in view.memory.unfollowed:  # its host has no agent yet
+        return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")
+    # An old journal records only which logs were not read at all.
+    if logs.patterns is None:
+        return _NOT_READ if node in logs.unread else None
+    if pattern not in logs.patterns:
+        return Gap(f"its log was not searched for {pattern!r}", "run the scenario with this pattern")
+    if node not in logs.read_until:
+        return _NOT_READ
+    for loss in _losses(view, node, since):
+        # A rotation by copytruncate ("copied") is only a caveat.
+        if loss.cause != "copied" and loss.pattern in (None, pattern):
+            gap = _LOSSES.get(loss.cause, _LOSSES["unreadable"])
+            return Gap(f"{gap.text} {_between(view, loss)}", gap.remedy)
+    # A finished run needs the log up to the window's end. Otherwise, allow for the delay of the agent's
+    # reports.
+    required_until = view.until if logs.complete and view.until < inf else view.now.t - REPORT_LAG_S
+    if logs.read_until[node] >= required_until:
+        return None
+    remedy = "lower the node's log level, and check that its log and its host stay accessible"
+    return Gap(f"its log was only read up to {view.at(logs.read_until[node])}", remedy)
+
+
+def _between(view: View, span: Line | Loss) -> str:
+    return f"between {span.start - view.zero:.2f} s and {span.end - view.zero:.2f} s"
+
+
+def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
+    """Yield the intervals of the window in which lines of a node's log may have been lost.
+
+    One kind of loss is harmless and is skipped: a start script that truncates the log of a stopped node. The
+    node wrote nothing after the log was last read, so no line was missed.
+    """
+    for loss in view.memory.logs.losses.get(node, ()):
+        if loss.end < since or loss.start > view.until:
+            continue
+        last_read_at, noticed_at = loss.start, loss.end
+        restarts = (t for t in view.memory.restarts.get(node, ()) if t >= last_read_at - RESOLUTION_S)
+        restarted_at = next(restarts, noticed_at)
+        # A late truncation may have another cause, and may have removed lines of the restarted node.
+        is_noticed_long_after_restart = noticed_at - restarted_at > _OVERWRITE_NOTICED_S
+        is_harmless_overwrite = (
+            not is_noticed_long_after_restart
+            and loss.cause == "truncated"
+            and view.memory.processes.was_stopped(node, last_read_at, RESOLUTION_S)
+        )
+        if not is_harmless_overwrite:
+            yield loss
+
+
+def _coverage(view: View, nodes: Sequence[str], *, gap_count: int) -> tuple[Coverage, ...]:
+    """Return the verdict's figures on how much of the nodes' logs was examined.
+
+    The first is the number of logs that were searched completely: all but the ``gap_count`` logs with a gap.
+    The second is the number of bytes read, if the journal records it.
+    """
+    coverage = [Coverage("logs searched", len(nodes) - gap_count, len(nodes), minimum=0)]
+    if view.memory.logs.patterns is not None:  # an old journal does not record the bytes read
+        size = sum(view.memory.logs.bytes_read.get(node, 0) for node in nodes)
+        coverage.append(Coverage("log bytes read in the run", size, minimum=0))
+    return tuple(coverage)
+
+
+def _caveats(view: View, pattern: str, without_match: Sequence[str], since: float) -> Iterator[str]:
+    """Yield the reasons why the absence of a matching line at these nodes is weak evidence."""
+    logs = view.memory.logs
+    if logs.patterns is None:
+        yield "this journal does not record how much of each log was read"
+    elif empty := [node for node in without_match if not logs.bytes_read.get(node)]:
+        yield f"{names(empty)} logged nothing at all; check that the output goes to the log that is read"
+    copied = [
+        node for node in without_match if any(loss.cause == "copied" for loss in _losses(view, node, since))
+    ]
+    if copied:
+        yield f"copytruncate on {names(copied)} discards lines written between the copy and the truncation"
+    if view.phase == "always":
+        early = [node for node in without_match if any(logs.lines(node, pattern, -inf, since))]
+        if early:
+            yield f"{names(early)} logged {pattern!r} before the steady state, which 'always' does not cover"

@@ -1,0 +1,1 @@
+"""Predicates on a workload's requests, and on availability."""

@@ -1,0 +1,221 @@
+"""The predicate that requires service and progress whenever the fault model leaves a healthy quorum."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Mapping, Sequence
+from math import inf, nextafter
+
+from faults.fields import DurationField
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs
+from runner.judge.findings.share import names
+from runner.judge.findings.spans import Spans
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.node_states import Duty, State
+from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
+from runner.judge.observed.visibility import RESOLUTION_S
+from runner.predicates.node_predicate import FactField
+from runner.predicates.predicate import Predicate
+from runner.predicates.service.quorum_work import Work, required_work
+
+CHAINED = 2
+"""An outage of this many limits is not explained by the changes of the faults during it."""
+_NO_DURATION = {"restart", "upgrade"}
+"""The faults whose outage no scenario can lengthen, so that all of it has been examined."""
+_TOO_SHORT = "lengthen the fault, or shorten 'within'"
+_SLOWED = Gap(
+    "a link, clock or resource fault on every possible quorum may explain that",
+    "leave a quorum without that fault, or raise 'within'",
+)
+_UNCONFIRMED = Gap(
+    "an unconfirmed membership change may have taken that quorum away",
+    "change the membership while its target can reach a quorum",
+)
+
+
+class Available(Predicate, name="available", short="within"):
+    """Checks availability during faults: while the fault model says that a quorum is running, connected and
+    unimpaired, a request of each workload is acknowledged and ``fact`` passes its highest value
+    at least once in every ``within``.
+
+    The ``within`` timer restarts whenever a fault begins, changes or ends. Any fault but an upgrade impairs
+    its node, and a node whose disk was wiped or damaged stays impaired. Only the nodes that the quorum
+    reaches count as serving. The timer waits while the quorum needs a node that is starting or replaying its
+    blocks. Each layer's ``fact`` must rise. With a register workload, only writes count.
+
+    The result is unknown if an outage occurs while link, clock or resource faults impair every quorum, or
+    while the quorum needs a node that lags behind. It is also unknown if no requests are sent to the
+    quorum or a helper in front of it, or if ``fact`` is not observed there.
+    """
+
+    requires_activity = True
+    reviews_window = True
+    within: DurationField
+    """Longest time without an acknowledgement or a rise. Allow for failure detection and an election."""
+    fact: FactField | None = None
+    """Fact that must rise, such as ``height`` or ``finalized``. Required if there is no workload. Set it
+    if an acknowledgement only means that a transaction is in the mempool.
+    """
+
+    def needs(self) -> Needs:
+        """Return the observations needed: those of ``fact``, if it is set."""
+        return Needs((self.fact,) if self.fact else ())
+
+    def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
+        """Return ``within`` in seconds."""
+        return self.within.seconds(units)
+
+    def examine(self, view: View) -> Evidence | Sequence[Evidence]:
+        """Check that the quorum, if the faults leave one, has served each workload and raised ``fact``."""
+        works = required_work(view, self.fact)
+        if view.window_has_closed and (gap := self._unexamined_outage(works, view)):
+            return Evidence(gaps=(gap,), overall=True)
+        period = view.memory.quorum_at(view.now.t)
+        if not period.healthy:
+            return Evidence(nodes={})
+        # The quorum may be much older than the window and its fault. An outage from before both is ignored.
+        period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
+        no_work = Gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
+        return [self._examine(work, period, view) for work in works] or Evidence(gaps=(no_work,))
+
+    def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
+        """Yield the quorum's nodes with a deadline, until it is seen to work well after the last change."""
+        period = view.memory.quorum_at(view.now.t)
+        start = max(period.start, view.zero)
+        for work in required_work(view, self.fact) if period.healthy else ():
+            if isinstance(now := work.known_until(period), Gap):
+                continue
+            idle_since = work.last(period, start, now) or start
+            if idle_since < start + RESOLUTION_S or now - idle_since > max(RESOLUTION_S, work.usual_s):
+                allowed_s = self.within.seconds(view.units) + work.delay_s + allowance_s
+                due = _ready_since(work, period, idle_since, view) + allowed_s
+                yield from ((node, due) for node in period.healthy)
+
+    def _examine(self, work: Work, period: QuorumPeriod, view: View) -> Evidence:
+        now, within_s = work.known_until(period), self.within.seconds(view.units)
+        if isinstance(now, Gap):
+            return Evidence(gaps=(now,))
+        start = max(period.start, work.begins)
+        last = work.last(period, start, now)
+        idle_since = start if last is None else last
+        allowed_s = within_s + work.delay_s
+        overdue_s = max(RESOLUTION_S, work.usual_s) if view.window_has_closed else inf
+        if now - idle_since > min(allowed_s, overdue_s):
+            ready = _ready_since(work, period, idle_since, view)
+            if now - ready > allowed_s:
+                return self._outage(work, period, ready, now, view)
+            if ready > idle_since or (view.window_has_closed and view.phase == "always"):
+                text = f"{work.symptom} since {view.at(idle_since)}"
+                text += (
+                    ", as nodes were starting or catching up" if ready > idle_since else ", and the run ended"
+                )
+                gap = Gap(text, "lengthen the run with an 'after' expectation")
+                return (
+                    Evidence(gaps=(gap,), overall=True) if view.window_has_closed else Evidence(pending=gap)
+                )
+        if last is not None and now - max(start, work.earliest(period, last)) > allowed_s:
+            text = f"{work.summary} at some time in a gap that ended at {view.at(last)}"
+            return Evidence(gaps=(Gap(text, "check that 'observe' gets the fact"),))
+        if last is None:
+            # Each change of the faults restarts the timer, so frequent ones would hide an endless outage.
+            long_ago = now - CHAINED * within_s
+            if (
+                long_ago > work.begins
+                and _had_quorum(view, long_ago)
+                and not work.last(period, long_ago, now)
+            ):
+                text = f"{work.symptom} for {now - long_ago:g} s, but the faults changed too often to judge"
+                return Evidence(gaps=(Gap(text, _TOO_SHORT),))
+        is_short_fault = view.window_has_closed and view.phase == "during" and view.now.t - start <= within_s
+        if last is None or (is_short_fault and now - last > work.usual_s + RESOLUTION_S):
+            return Evidence(pending=Gap(f"{work.symptom} since {view.at(idle_since)}", _TOO_SHORT))
+        return self._passed(work, view)
+
+    def _outage(self, work: Work, period: QuorumPeriod, start: float, end: float, view: View) -> Evidence:
+        within_s = self.within.seconds(view.units)
+        text = f"the quorum {names(period.healthy)} was connected"
+        text += f"{'' if period.is_slowed else ' and unimpaired'} since {view.at(period.start)}"
+        text += f", but {work.symptom} from {view.at(start)} on"
+        doubt = _SLOWED if period.is_slowed else None if period.is_certain else _UNCONFIRMED
+        if doubt := doubt or work.doubt(period, start, end, within_s):
+            return Evidence(gaps=(Gap(f"{text}; {doubt.text}", doubt.remedy),))
+        allowed_s = within_s + work.delay_s
+        return Evidence(
+            counterexample=text,
+            distance=end - start - allowed_s,
+            unit="s",
+            causes=work.causes,
+            outages=Spans([(start, end)]),
+            allowed_s=allowed_s,
+        )
+
+    def _unexamined_outage(self, works: Sequence[Work], view: View) -> Gap | None:
+        """Return a gap if the work ceased under every fault of a kind, and all were too short to judge."""
+        faults = {name: fault for name, fault in _faults(view).items() if fault.period.healthy}
+        if any(fault.length_s > self.within.seconds(view.units) for fault in faults.values()):
+            return None
+        for work in works:
+            outages, survived = [], set()
+            for name, (kind, period, end) in faults.items():
+                last = work.last(period, period.start, end)
+                if end - (last or period.start) > max(RESOLUTION_S, work.usual_s):
+                    outages.append((kind, name, period.is_slowed, (last or period.start, end)))
+                elif last:
+                    survived.add(kind)
+            # An outage of a slowed quorum is a gap however long its fault lasts, so 'missing' may excuse it.
+            is_allowed = view.allows_gaps(span for *_, is_slowed, span in outages if is_slowed)
+            for kind, name, is_slowed, (start, _) in sorted(outages):
+                if kind not in survived | _NO_DURATION and not (is_slowed and is_allowed):
+                    text = f"{work.symptom} from {view.at(start)} to the end of {name}"
+                    return Gap(f"{text}, and no fault left a quorum for over {self.within}", _TOO_SHORT)
+        return None
+
+    def _passed(self, work: Work, view: View) -> Evidence:
+        faults, within_s = _faults(view), self.within.seconds(view.units)
+        too_short = [name for name, fault in faults.items() if fault.length_s <= within_s]
+        coverage = [Coverage("healthy quorum per sample", 1)]
+        if faults:
+            examined = len(faults) - len(too_short)
+            coverage.append(
+                Coverage("faults long enough to show an outage", examined, len(faults), minimum=0)
+            )
+        caveats = [f"an outage can be missed if a fault changes or the run ends within {self.within}"]
+        if too_short:
+            text = f"no healthy quorum lasted for more than {self.within}"
+            caveats.insert(0, f"not examined during {names(too_short)}: {text}")
+        return Evidence(
+            summary=f"{work.summary} at least every {self.within} while a quorum was healthy",
+            coverage=tuple(coverage),
+            caveats=tuple(caveats),
+            distance=0.0,
+            unit="s",
+        )
+
+
+def _faults(view: View) -> Mapping[str, FaultQuorum]:
+    return view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
+
+
+def _ready_since(work: Work, period: QuorumPeriod, since: float, view: View) -> float:
+    """Return the time, from ``since`` on, at which enough nodes had started and caught up to do some work."""
+    states, ready = view.memory.states, {}
+    for node in (*period.healthy, *period.gateways):
+        unready = states.exempt(node, Duty.RESPOND) | states.spans(node, State.CATCHING_UP)
+        ready[node] = max((end for _, end in unready.clip(since, view.now.t)), default=since)
+
+    def has_quorum(t: float) -> bool:
+        others = view.memory.quorum_at(view.now.t, frozenset(node for node in ready if ready[node] > t))
+        return bool(others.healthy) and others.is_slowed == period.is_slowed
+
+    times = sorted(set(ready.values()))
+    quorum_ready = times[bisect_left(times, True, hi=len(times) - 1, key=has_quorum)]
+    return max(quorum_ready, min((ready[node] for node in work.entrances(period)), default=since))
+
+
+def _had_quorum(view: View, start: float) -> bool:
+    """Return whether the window has had some quorum all the time since ``start``."""
+    period = view.memory.quorum_at(view.now.t)
+    while period.healthy and period.since > start:
+        period = view.memory.quorum_at(nextafter(period.since, -inf))
+    return bool(period.healthy) and start >= view.since
