@@ -51,9 +51,9 @@ def test_resolved_scenario_round_trips_through_json_and_yaml(sample, write, tmp_
     assert load(scenario.resolved).scenario == scenario
 
 
-def test_starter_template_loads_with_its_three_steps():
+def test_starter_template_loads_with_its_steps():
     parsed = valid_scenario(starter_template.text())
-    assert [s.name for s in parsed.timeline] == ["split", "skew", "crash"]
+    assert [s.name for s in parsed.timeline] == ["split", "crash"]
 
 
 def test_step_times_durations_and_ranges_are_parsed():
