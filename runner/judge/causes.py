@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
+from faults.fields import has_selector
+from faults.select import describe
 from runner.judge.expressions import leaves
+from runner.judge.findings.share import grouped
 from runner.judge.sample_results import Resolution
 from runner.judge.window import Track, Window
 from runner.predicates.predicate import Answer, Finding
-from runner.records.cause import BOUND, Cause
-from runner.scenario.model import Is, Named
+from runner.records.cause import BOUND, Cause, Observation, observations
+from runner.scenario.model import All, Is, Named, Not, That
 
 
 def causes_of(window: Window, members: Sequence[Resolution]) -> tuple[Cause, ...]:
@@ -23,7 +26,7 @@ def causes_of(window: Window, members: Sequence[Resolution]) -> tuple[Cause, ...
     member_results = list(zip(window.member_tracks, members, strict=True))
     violated = [(track, result) for track, result in member_results if result.answer is Answer.VIOLATED]
     blamed = violated or member_results
-    causes = [cause for track, result in blamed for cause in _causes(track, result)]
+    causes = [cause for track, result in blamed for cause in _causes(window, track, result)]
     return tuple(dict.fromkeys(causes))
 
 
@@ -40,14 +43,27 @@ def subject(leaf: Is | Named) -> Cause:
     )
 
 
-def _causes(track: Track, result: Resolution) -> list[Cause]:
+def as_written(that: That) -> str:
+    """Format a condition on one line, in the scenario's syntax."""
+    if isinstance(that, Named):
+        return that.text or that.predicate.name
+    if isinstance(that, Not):
+        return f"not {as_written(that.inner)}"
+    if isinstance(that, All):
+        return that.name or f"[{', '.join(map(as_written, that.parts))}]"
+    targets = f" at {describe(that)}" if has_selector(that) else ""
+    return f"{that.bound}{targets}" + ("" if that.share == "all" else f" (share: {that.share})")
+
+
+def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
     """Return why one condition in an expectation's list failed; empty if it never failed."""
     if (failure := _failure(track, result.failed_at)) is None:
         return []
     # A failure that names no cause gets a generic one: "unresponsive" if it is due to a silent node.
     details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
-    checks = leaves(track.that)
-    labels = [subject(check) for check in checks]
+    lasting = _lasting_failure(window, track, result)
+    shown = lasting or failure
+    failing = {node: text for node, (answer, text) in shown.nodes.items() if answer is Answer.VIOLATED}
     return [
         replace(
             detail,
@@ -55,10 +71,41 @@ def _causes(track: Track, result: Resolution) -> list[Cause]:
             fact=label.fact,
             pattern=label.pattern,
             reason=failure.reason,
+            expression=as_written(track.that),
+            nodes=detail.nodes or tuple(failing),
+            seen=_observations(shown, failing),
+            course=_course(window, track, result, failure),
+            has_ended=not (lasting or track.counterexample or result.recurs),
         )
-        for label in labels
+        for label in map(subject, leaves(track.that))
         for detail in details
     ]
+
+
+def _lasting_failure(window: Window, track: Track, result: Resolution) -> Finding | None:
+    """Return the window's last result if it continues the violation. Only that result has each node's."""
+    last = track.last
+    if last is None or last.answer is not Answer.VIOLATED or track.counterexample:
+        return None
+    since = (one for one in track.sample_results if one.t >= (result.failed_at or 0.0))
+    return last if window.phase == "after" or all(one.answer is not Answer.HELD for one in since) else None
+
+
+def _observations(finding: Finding, failing: Mapping[str, str]) -> tuple[Observation, ...]:
+    if own := tuple(one for cause in finding.causes for one in cause.seen):
+        return own
+    if finding.reason != grouped(failing):  # it says more than the nodes' results
+        return (Observation((), finding.reason),)
+    return observations(failing)
+
+
+def _course(window: Window, track: Track, result: Resolution, failure: Finding) -> str:
+    """Return what the window's reason adds to the failure that it quotes."""
+    was_met = any(one.answer is Answer.HELD for one in track.all_results)
+    if track.cumulative or result.answer is not Answer.VIOLATED or (window.phase == "after" and not was_met):
+        return ""
+    before, quote, after = result.reason.partition(failure.reason or result.reason)
+    return before.removesuffix(": ") + after if quote else ""
 
 
 def _failure(track: Track, at: float | None) -> Finding | None:

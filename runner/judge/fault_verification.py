@@ -81,10 +81,12 @@ class Proof:
             for item in self.evidence
         )
         is_unverified = self.effective is None
+        sides, unreached = self.occurrence.sides, self.occurrence.unreached if intervals else ()
         return records.FaultVerdict(
             name=self.occurrence.name,
             kind=self.occurrence.kind,
-            targets=self.occurrence.targets,
+            targets=tuple(node for node in self.occurrence.targets if node not in unreached),
+            sides=() if "rest" in sides else tuple(map(len, sides.values())),
             intervals=intervals,
             ended_by=self.ended_by,
             effective=self.effective,

@@ -34,7 +34,7 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
         return ""
     listing, fault = names(list(skewed)), next(iter(skewed.values()))
     return (
-        f"; the clock of {listing} was skewed by '{fault}': a wall-clock timer fires late if the clock is "
+        f"the clock of {listing} was skewed by '{fault}': a wall-clock timer fires late if the clock is "
         "set back, as at the end of a positive offset"
     )
 
@@ -77,7 +77,7 @@ def fatal_line_hint(
     failing = [node for node in lines if node in nodes and nodes[node].verdict != "held"]
     # Halted nodes can stall the others.
     quoted = failing or (list(lines) if _needs_rise(window) else [])
-    return f"; {quoted[0]} still runs, but logged: {lines[quoted[0]]}" if quoted else ""
+    return f"{quoted[0]} still runs, but logged: {lines[quoted[0]]}" if quoted else ""
 
 
 def _needs_rise(window: Window) -> bool:

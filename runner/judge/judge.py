@@ -10,6 +10,7 @@ from itertools import islice, takewhile
 from math import inf
 
 from runner.judge import doubts, recovery, standard_results
+from runner.judge.causes import as_written
 from runner.judge.containers import container_failures, excused_incidents, unexcused
 from runner.judge.decision.view import View
 from runner.judge.expressions import (
@@ -21,6 +22,7 @@ from runner.judge.expressions import (
     required_facts,
 )
 from runner.judge.failover import Grace, failover, graces, missed_deadline
+from runner.judge.failure_context import with_context
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.findings.logic import SEVERITY
 from runner.judge.frame import Frame
@@ -29,9 +31,10 @@ from runner.judge.host_stalls import HostStalls
 from runner.judge.incidents import incidents, stop_verdicts
 from runner.judge.observed.block_interval import Interval
 from runner.judge.observed.snapshot import Snapshot
-from runner.judge.outcome import conclude, gaps, remedies
+from runner.judge.outcome import caveats, conclude, gaps, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
+from runner.judge.query_failures import QueryFailures
 from runner.judge.recovery_result import late_recovery
 from runner.judge.run_excuses import RunExcuses
 from runner.judge.sample_results import Resolution
@@ -161,12 +164,14 @@ def judge(
         _look_up_steady_failures(recurring, _new_history(scenario, index), journal, index, units)
         results = [_resolve_case(case) for case in cases]
     applied = checks if scenario.standard == set(CHECKS) else standard_checks(scenario)
+    queries = QueryFailures(islice(journal, event_count) if stages and only is None else (), index)
+    judged = (
+        (_verdict(case, window, result, index, proofs, units), window)
+        for case, (window, result) in zip(cases, results, strict=True)
+        if not (case.is_interrupted and result.answer is Answer.UNKNOWN)
+    )
     expectations, lacking = standard_results.merged(
-        (
-            _verdict(case, window, result, index, proofs, units)
-            for case, (window, result) in zip(cases, results, strict=True)
-            if not (case.is_interrupted and result.answer is Answer.UNKNOWN)
-        ),
+        (with_context(queries.explain(one, window), window, scenario, index) for one, window in judged),
         applied,
     )
     expectations = with_epoch_caveat(expectations, index, units.get("epoch"))
@@ -206,6 +211,9 @@ def judge(
         stops=tuple(stop_verdicts(index)),
         not_checked=(*standard_results.not_checked(scenario, applied, index, proofs), *lacking),
         waivers=applied.waivers,
+        node_count=sum(not node.helper for node in index.nodes),
+        duration_s=index.observed_until,
+        caveats=tuple(caveats(index, expectations)) if verdict == "held" else (),
     )
 
 
@@ -547,9 +555,11 @@ def _verdict(
 ) -> ExpectationVerdict:
     expectation, frame = case.window.expectation, window.frame
     nodes = recovery.node_verdicts(window, result)
+    hints: tuple[str, ...] = ()
     if result.answer is not Answer.HELD:
-        hints = wall_clock_hint(window, index, nodes) + fatal_line_hint(window, index, nodes, result.reason)
-        result = result._replace(reason=result.reason + hints)
+        hints = wall_clock_hint(window, index, nodes), fatal_line_hint(window, index, nodes, result.reason)
+        hints = tuple(filter(None, hints))
+        result = result._replace(reason="; ".join([result.reason, *hints]))
     if result.answer is not Answer.HELD and (advice := slow_start_advice(window, nodes)):
         if result.answer is Answer.UNKNOWN:
             result = result._replace(remedy=f"{advice}; otherwise {result.remedy}")
@@ -614,6 +624,8 @@ def _verdict(
         late_recovery_s=late_recovery_s,
         progress_limits=window.progress_limits if result.answer is Answer.HELD else (),
         standard=expectation.standard,
+        conditions=tuple(dict.fromkeys(map(as_written, conjuncts(expectation.that)))),
+        hints=hints,
     )
 
 

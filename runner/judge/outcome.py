@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from runner.judge import forced_stops
 from runner.judge.containers import REMEDIES
@@ -145,11 +145,16 @@ def _held_reason(
     requested_as_control = index.header.get("undisturbed")
     is_control = requested_as_control or (no_ops and not injected)
     control_note = ", without any fault" if is_control else ""
-    notes = _always_duration_note(index, expectations)
+    return "; ".join([_held_summary(expectations, injected, control_note), *caveats(index, expectations)])
+
+
+def caveats(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> Iterator[str]:
+    """Yield the limits of a held run that belong to no single expectation."""
+    if index.end_reason == "decided" and any(result.phase == "always" for result in expectations):
+        yield f"'always' was watched for {index.closed - index.start:.0f} s"
     limits = (change.state.get("limits") or {} for change in index.model_timeline.changes)
     if any(own.get("disk_full") for by_node in limits for own in by_node.values()):
-        notes += "; a node that preallocates its files may not have met the full disk"
-    return _held_summary(expectations, injected, control_note) + notes
+        yield "a node that preallocates its files may not have met the full disk"
 
 
 def _is_unverified(fault: FaultVerdict) -> bool:
@@ -216,13 +221,6 @@ def remedies(
     return tuple(text for text, needed in applies.items() if needed)
 
 
-def _always_duration_note(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> str:
-    """Describe how long ``always`` was monitored, if the run ended early once it was decided."""
-    if index.end_reason != "decided" or all(result.phase != "always" for result in expectations):
-        return ""
-    return f"; 'always' was watched for {index.closed - index.start:.0f} s"
-
-
 def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]:
     """Return one more reason that quotes the run's first crash message, or [] if none is needed.
 
@@ -265,7 +263,9 @@ def _held_summary(
             seconds = slowest.recovery_s or 0.0
             time = format_measured(seconds, slowest.recovery_range_s or (seconds - 0.1, seconds))
             name = f"after {slowest.of}" if slowest.standard else slowest.name
-            text += f"; slowest {noun} {time} ({name})"
+            # ``after: faults`` does not time the earlier recoveries, for which steps may have waited.
+            is_only_last = len(faults) > 1 and all(one.of == "faults" for one in timed)
+            text += f"; {'last' if is_only_last else 'slowest'} {noun} {time} ({name})"
             break
     return text
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from math import inf
 from typing import NamedTuple
 
+from runner.judge.node_versions import declared_version
 from runner.judge.state.index import JournalIndex
 from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.scenario.model import Group, Network
@@ -48,15 +49,11 @@ def unstopped_versions(
             state.get("versions", {}).get(node) or group.version or "" for state in states for node in members
         )
         stopped = {
-            _version_at(index, group, stop.node, stop.process_started)
+            declared_version(index, group, stop.node, stop.process_started)
             for stop in index.processes.graceful_stops
             if stop.node in group.members and stop.outcome in _JUDGED
         }
         for version in (version for version in ran if version not in stopped):
-            nodes = tuple(node for node in members if _version_at(index, group, node, inf) == version)
+            nodes = tuple(node for node in members if declared_version(index, group, node, inf) == version)
             found.append(Unstopped(group, version, nodes))
     return found
-
-
-def _version_at(index: JournalIndex, group: Group, node: str, t: float) -> str:
-    return str(index.model_timeline.state(t).get("versions", {}).get(node) or group.version or "")

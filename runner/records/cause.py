@@ -1,6 +1,7 @@
 """The typed cause of a violation, which reports and searches use instead of its reason's wording.
 
-A predicate sets only the fields from ``kind`` on.
+A predicate sets only the fields from ``kind`` to ``output``, and ``nodes`` or ``seen`` if its results
+for each node do not show them.
 """
 
 from __future__ import annotations
@@ -11,6 +12,25 @@ from typing import Any, Literal
 
 BOUND = "bound"
 """The ``condition`` of a comparison such as ``height > 5``."""
+
+
+@dataclass(frozen=True)
+class Observation:
+    """What a failed condition found at some ``nodes``. Without nodes, ``text`` is a whole statement."""
+
+    nodes: tuple[str, ...]
+    text: str
+    height: int | None = None
+    """If set, ``text`` is the nodes' hash at this height."""
+
+
+def observations(texts: Mapping[str, str], height: int | None = None) -> tuple[Observation, ...]:
+    """Group the nodes that have the same text, the largest group first."""
+    groups: dict[str, list[str]] = {}
+    for node, text in texts.items():
+        groups.setdefault(text, []).append(node)
+    largest_first = sorted(groups, key=lambda text: -len(groups[text]))
+    return tuple(Observation(tuple(groups[text]), text, height) for text in largest_first)
 
 
 @dataclass(frozen=True)
@@ -32,8 +52,23 @@ class Cause:
     """The line that a crashed node printed."""
     reason: str = field(default="", compare=False, repr=False)
     """This condition's part of the expectation's reason; set by the judge."""
+    expression: str = field(default="", compare=False, repr=False)
+    """The condition as the scenario has it."""
+    nodes: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    """The failing nodes; for a recovery, those that still failed at the end of its window."""
+    seen: tuple[Observation, ...] = field(default=(), compare=False, repr=False)
+    """What the condition found; for a recovery, at the end of its window, unless it ``has_ended``."""
+    course: str = field(default="", compare=False, repr=False)
+    """When the condition failed; empty if it was never met, or if ``seen`` has the time."""
+    has_ended: bool = field(default=False, compare=False, repr=False)
+    """Whether the condition was met again at the end of its window."""
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Cause:
         """Build a cause from plain data, ignoring unknown keys."""
-        return cls(**{key: value for key, value in data.items() if key in cls.__dataclass_fields__})
+        fields = {key: value for key, value in data.items() if key in cls.__dataclass_fields__}
+        fields["nodes"] = tuple(data.get("nodes", ()))
+        fields["seen"] = tuple(
+            Observation(tuple(one["nodes"]), one["text"], one.get("height")) for one in data.get("seen", ())
+        )
+        return cls(**fields)

@@ -120,6 +120,14 @@ class ExpectationVerdict:
     """
     standard: bool = False
     """Whether it is a standard check; only written if true."""
+    conditions: tuple[str, ...] = ()
+    """The conditions that were checked, as a scenario has them."""
+    source: str = ""
+    """``FILE:LINE`` of the expectation, or of the step before a standard check; not written if it held."""
+    hints: tuple[str, ...] = ()
+    """The parts of ``reason`` that may explain the result, such as a failed query; only written if any."""
+    node_versions: Mapping[str, str] = field(default_factory=dict)
+    """The versions of the nodes in ``causes``; only written if the run had several versions."""
 
     @property
     def is_timed(self) -> bool:
@@ -182,6 +190,8 @@ class FaultVerdict:
     """The reason why the fault is unverified; empty if it is verified."""
     remedy: str = ""
     """How to obtain the missing evidence, if the usual advice does not apply; only written if set."""
+    sides: Sequence[int] = ()
+    """The number of nodes on each side of a partition; only written if the targets form sides."""
 
 
 @dataclass(frozen=True)
@@ -249,6 +259,8 @@ class WorkloadVerdict:
     """Whether more writes than ``lost`` may be lost; only written if true."""
     interval_s: float = 0.0
     """The time between two requests. Outages under three intervals, or under 0.5 s, are not recorded."""
+    is_register: bool = False
+    """Whether it overwrites registers, so that ``lost`` does not apply; only written if true."""
 
 
 @dataclass(frozen=True)
@@ -315,6 +327,12 @@ class Verdict:
     """The standard checks that the run could not apply; only written if there are any."""
     waivers: tuple[AppliedWaiver, ...] = ()
     """The waivers of standard checks that applied; only written if there are any."""
+    node_count: int = 0
+    """The number of nodes, without helpers."""
+    duration_s: float | None = None
+    """The time from the start of the run to the end of its observations."""
+    caveats: tuple[str, ...] = ()
+    """The limits of a held run as a whole; only written if there are any."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -322,17 +340,17 @@ class Verdict:
         for workload in plain["workload"].values():
             # Each renamed key is written under both its names.
             workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
-            _drop_if_empty(workload, "unserved", "lost_is_minimum", "interval_s")
+            _drop_if_empty(workload, "unserved", "lost_is_minimum", "interval_s", "is_register")
             for outage in (workload["outage"], workload["node_outage"]):
                 if outage:
                     _drop_if_empty(outage, "ongoing")
         for fault in plain["faults"]:
-            _drop_if_empty(fault, "remedy")
+            _drop_if_empty(fault, "remedy", "sides")
         for incident in plain["incidents"]:
             _drop_if_empty(incident, "waived")
-        _drop_if_empty(plain, "not_checked", "waivers")
+        _drop_if_empty(plain, "not_checked", "waivers", "caveats")
         for expectation in plain["expectations"]:
-            _drop_if_empty(expectation, "recovery_range_s", "standard")
+            _drop_if_empty(expectation, "recovery_range_s", "standard", "source", "hints", "node_versions")
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
                 if expectation[optional] in (None, []):  # a time of 0 is kept
                     del expectation[optional]
@@ -355,10 +373,8 @@ class Verdict:
             raise VerdictError(f"not a verdict of schema {SCHEMA} (schema: {schema})")
         try:
             fields = _known_fields(cls, data)
-            fields["reasons"] = tuple(fields.get("reasons", ()))
-            fields["gaps"] = tuple(fields.get("gaps", ()))
-            fields["remedies"] = tuple(fields.get("remedies", ()))
-            fields["plugins"] = tuple(fields.get("plugins", ()))
+            for key in ("reasons", "gaps", "remedies", "plugins", "caveats"):
+                fields[key] = tuple(fields.get(key, ()))
             fields["expectations"] = tuple(map(_expectation, fields.get("expectations", ())))
             fields["faults"] = tuple(map(_fault, fields.get("faults", ())))
             fields["workload"] = {name: _workload(v) for name, v in fields.get("workload", {}).items()}
@@ -391,7 +407,8 @@ def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
     fields["coverage"] = tuple(
         CoverageCount(**_known_fields(CoverageCount, item)) for item in fields.get("coverage", ())
     )
-    fields["caveats"] = tuple(fields.get("caveats", ()))
+    for key in ("caveats", "conditions", "hints"):
+        fields[key] = tuple(fields.get(key, ()))
     if fields.get("recovery_range_s") is not None:
         fields["recovery_range_s"] = tuple(fields["recovery_range_s"])
     fields["progress_limits"] = tuple(
@@ -407,6 +424,7 @@ def _fault(data: Mapping[str, Any]) -> FaultVerdict:
     """Build a fault's verdict from plain data."""
     fields = _known_fields(FaultVerdict, data)
     fields["targets"] = tuple(fields.get("targets", ()))
+    fields["sides"] = tuple(fields.get("sides", ()))
     fields["intervals"] = tuple(
         Interval(**_known_fields(Interval, interval)) for interval in fields.get("intervals", ())
     )
