@@ -6,6 +6,7 @@ from dataclasses import replace
 from pathlib import PurePath
 
 from runner.judge.node_versions import versions_at
+from runner.judge.remedies import fitted
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Window
 from runner.records.verdict import ExpectationVerdict
@@ -15,7 +16,7 @@ from runner.scenario.model import Scenario
 def with_context(
     result: ExpectationVerdict, window: Window, scenario: Scenario, index: JournalIndex
 ) -> ExpectationVerdict:
-    """Add ``source`` and ``node_versions``. A standard check has the line of the step that it followed."""
+    """Fit a result to its scenario. A standard check has the line of the step that it followed."""
     if result.verdict == "held":
         return result
     failed_at = None if result.failed_s is None else index.start + result.failed_s
@@ -33,6 +34,7 @@ def with_context(
         times |= {one.node: one.t for one in crashes if one.node in times and one.t >= since}
     return replace(
         result,
+        remedy=fitted(result.remedy, window.expectation, scenario),
         source=f"{PurePath(scenario.file).name}:{line}" if line and scenario.file else "",
         node_versions=versions_at(index, scenario.network, times) if times else {},
     )

@@ -8,6 +8,7 @@ from runner.judge import doubts
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import conjuncts, predicates, progress_fact
+from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Span, Spans
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
@@ -99,7 +100,7 @@ def _possible_violation(window: Window, track: Track, evaluation: Evaluation, fa
     if gaps:
         remedy = "poll more often ('every' in 'observe')"
     elif window.phase == "always":
-        remedy = "lengthen the run with an 'after' expectation"
+        remedy = advice.LONGER_RUN
     else:
         remedy = "lengthen the flaps, or check the condition with 'always'"
     return unknown(f"{_timed_reason(window, seen[0])}; the end of this failure was not observed", remedy)

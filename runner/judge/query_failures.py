@@ -12,6 +12,7 @@ from typing import NamedTuple
 from runner.judge.causes import subject
 from runner.judge.decision.observations import DERIVED_FROM
 from runner.judge.expressions import leaves
+from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Span, Spans
 from runner.judge.observed.node_states import Duty
@@ -58,7 +59,8 @@ class QueryFailures:
         first_s = min(hidden[one][0][0] for one in same) - self._index.start
         hint = f"a query of {names(sorted({one.node for one in same}))} failed at {first_s:.1f} s"
         hint += f": {longest.error}"
-        return replace(result, reason=f"{result.reason}; {hint}", hints=(hint, *result.hints))
+        remedy = result.remedy.replace(advice.CHECK_OBSERVE, "remove the cause of the failed query")
+        return replace(result, reason=f"{result.reason}; {hint}", remedy=remedy, hints=(hint, *result.hints))
 
     @cached_property
     def _periods(self) -> Mapping[_Failure, list[Span]]:

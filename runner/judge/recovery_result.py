@@ -9,6 +9,7 @@ from runner.judge import doubts
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
 from runner.judge.expressions import is_safety
+from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.other_faults import EDGE_S
@@ -176,12 +177,14 @@ def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
         )
     if recovery.has_lasted and not frame.cut_short:
         text = f"met {_when(frame, recovery.start or 0.0)}, but failed briefly several times"
-        return unknown(f"{text}, and was not seen to stop doing so", "lengthen 'within'")
+        return unknown(f"{text}, and was not seen to stop doing so", advice.LONGER_DEADLINE)
     if frame.cut_short:
         last_seen = f"; last seen: {samples[-1].finding.reason}" if samples else ""
         return window.incomplete()._replace(reason=window.incomplete().reason + last_seen)
     if recovery.start is not None:
-        return unknown("the window closed before the recovery had lasted", "lengthen 'within' or 'hold'")
+        return unknown(
+            "the window closed before the recovery had lasted", f"{advice.LONGER_DEADLINE} or 'hold'"
+        )
     if gaps:  # a node that was unknown only at first is not the cause
         gap = rules.gap_in(samples[::-1], (gaps.overlapping(frame.opens, frame.deadline) or gaps)[-1])
         return unknown(gap.reason, gap.remedy)

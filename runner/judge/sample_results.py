@@ -6,14 +6,15 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
+from runner.judge.findings import advice
 from runner.judge.findings.evidence import Coverage
 from runner.judge.observed.visibility import Span
 from runner.predicates.predicate import Answer, Finding
 from runner.records.cause import Cause
 
 EPSILON = 1e-6
-NOT_SAMPLED = "reduce the load on the runner's machine, or allow gaps with 'missing'"
-POLL_MORE = "poll more often ('every' in 'observe'), or lengthen 'within'"
+NOT_SAMPLED = f"reduce the load on the runner's machine{advice.OR_ALLOW_GAPS}"
+POLL_MORE = f"poll more often ('every' in 'observe'), or {advice.LONGER_DEADLINE}"
 
 
 class SampleResult(NamedTuple):

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from runner.judge import doubts, forced_stops, host_stalls
 from runner.judge.causes import causes_of
 from runner.judge.decision.soundness import FIX_CUSTOM_CODE
+from runner.judge.findings import advice
 from runner.judge.findings.logic import SEVERITY
 from runner.judge.findings.share import names
 from runner.judge.invariant_result import resolve_invariant
@@ -37,7 +38,9 @@ def resolve(window: Window) -> Resolution:
     resolution = worst([*errors, *results, *owed])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
-        return unknown(f"no steady state: {resolution.reason}", "fix the network, or relax 'before: faults'")
+        return unknown(
+            f"no steady state: {resolution.reason}", f"fix the network, or {advice.RELAX_STEADY_STATE}"
+        )
     if frame.unfinished and resolution.answer is Answer.HELD:
         return unknown(frame.unfinished, "find out why the roll stopped")
     if not is_recovery and resolution.answer is not Answer.UNKNOWN:

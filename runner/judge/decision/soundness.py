@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from runner.judge.decision import observations, time_alignment
 from runner.judge.decision.view import View
+from runner.judge.findings import advice
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.finding import Answer, Finding
 from runner.judge.findings.share import Share, grouped, parse_share
@@ -27,8 +28,8 @@ _ANSWERS = dict.fromkeys(Observed, Answer.UNKNOWN) | {
     Observed.MISMATCH: Answer.VIOLATED,
 }
 _REMEDIES = {
-    Observed.SILENT: "check the node's log, raise 'timeout' in 'observe', or allow gaps with 'missing'",
-    Observed.GAP: "check that 'observe' gets the fact from every target, or allow gaps with 'missing'",
+    Observed.SILENT: f"check the node's log, raise 'timeout' in 'observe'{advice.OR_ALLOW_GAPS}",
+    Observed.GAP: f"{advice.CHECK_OBSERVE}{advice.OR_ALLOW_GAPS}",
     Observed.PENDING: "lengthen the window, or poll ('every' in 'observe') or send ('rate') more often",
 }
 

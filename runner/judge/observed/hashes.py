@@ -11,8 +11,10 @@ from typing import Any
 
 from faults import fact_sets
 from runner.judge.findings.share import names
+from runner.records.cause import Observation, observations
 
 SHOWN_CHARS = 8
+_NUMBER_OR_NAME = re.compile(r"[1-9]\d{,19}|(?=.*[-_.: ]).{,40}|(?!0[xX])(?=.*[g-zG-Z]).{,20}")
 _HEXADECIMAL = re.compile(r"0[xX](?P<after_0x>[0-9a-fA-F]+)|(?P<bare>[0-9a-fA-F]{8,})")
 
 
@@ -37,6 +39,8 @@ def short(value: Any, others: Iterable[Any] = ()) -> str:
     if (items := fact_sets.members(value)) is not None:
         return f"a set of {len(items)}"
     text = str(value)
+    if _NUMBER_OR_NAME.fullmatch(text):
+        return text
     shown_indexes = set(range(SHOWN_CHARS))
     for other in map(str, others):
         if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
@@ -75,3 +79,13 @@ def describe_values(values: Mapping[str, str]) -> str:
     if len(ranked) > 3:
         parts.append(f"{len(ranked) - 3} more values")
     return "; ".join(parts)
+
+
+def sides_at(height: int, hashes: Mapping[str, tuple[str, ...]]) -> tuple[Observation, ...]:
+    """Group the nodes by the hashes that each reported for a height, in the order of its reports."""
+    sequences = dict.fromkeys(hashes.values())
+    first = [digest for sequence in sequences for digest in sequence][:4]
+    texts = {
+        own: ", then ".join(short(digest, first).removesuffix("…") for digest in own) for own in sequences
+    }
+    return observations({node: texts[own] for node, own in hashes.items()}, height)

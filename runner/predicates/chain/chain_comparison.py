@@ -12,8 +12,9 @@ from runner.judge.findings.evidence import NodeEvidence, Observed
 from runner.judge.findings.share import grouped
 from runner.judge.observed.block_ledger import Ledger
 from runner.judge.observed.fork_detection import Branch, branches
-from runner.judge.observed.hashes import describe_values, short
+from runner.judge.observed.hashes import describe_values, short, sides_at
 from runner.judge.observed.snapshot import Point
+from runner.records.cause import Cause, observations
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
@@ -36,6 +37,15 @@ class Disagreement:
     """The height at which ``reason`` shows different hashes."""
     distance: float = 0.0
     unit: str = "nodes"
+    hashes: Mapping[str, str] = field(default_factory=dict)
+    """Each node's hash at ``fork``."""
+
+    def causes(self) -> tuple[Cause, ...]:
+        """Return the fork with its sides and the lagging nodes, if there is a fork."""
+        if self.fork is None:
+            return ()
+        seen = sides_at(self.fork, {node: (digest,) for node, digest in self.hashes.items()})
+        return (Cause(kind="fork", height=self.fork, seen=(*seen, *observations(self.behind))),)
 
 
 @dataclass(frozen=True)
@@ -279,7 +289,7 @@ class ChainComparison:
         for node in nodes:
             disagreement.nodes[node] = disagreement.rivals[node] = Observed.MISMATCH, texts[hashes[node]]
         if disagreement.fork is None:
-            disagreement.fork = height
+            disagreement.fork, disagreement.hashes = height, hashes
             disagreement.reason = f"{self.fact} differs at height {height}: {describe_values(hashes)}"
 
     def _incomparable(self) -> NodeEvidence:
@@ -323,6 +333,7 @@ def _with_outliers(
         rivals=mismatches | among_rivals.rivals,
         reason=previous.reason,
         fork=previous.fork,
+        hashes=previous.hashes,
         distance=float(len(nodes)),
         unit="nodes",
     )

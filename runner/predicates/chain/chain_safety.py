@@ -12,11 +12,12 @@ from pydantic import Field
 
 from faults.bounds import is_point
 from runner.judge.decision import observations, relations, time_alignment
+from runner.judge.findings.advice import BY_HEIGHT, MAP_POINT, MORE_HEIGHTS
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import names, parse_share
 from runner.judge.observed.block_ledger import Ledger
 from runner.judge.observed.branches import parallel_runs, rejoined_forks, unlinked_branches
-from runner.judge.observed.hashes import canonical, contrast, describe_values, short
+from runner.judge.observed.hashes import canonical, contrast, describe_values, short, sides_at
 from runner.judge.observed.snapshot import EMPTY, Point
 from runner.predicates.chain.chain_comparison import ChainComparison, Disagreement
 from runner.predicates.chain.stored_finality import lost_only_unstored
@@ -28,21 +29,13 @@ if TYPE_CHECKING:
     from runner.judge.observed.fact_history import Decrease
 
 NO_HASH = "reports {0} without a hash"
-BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at common heights"
-MORE_HEIGHTS = "check that the nodes serve older blocks to the query by $height, or poll it more often"
 MAX_UNSHARED_HEIGHTS = 5
 """The maximum number of consecutive heights that a node alone may report without causing a gap."""
 
 
 def no_points(fact: str) -> Evidence:
     """Return the evidence for a fact that no node reported as a (height, hash) pair."""
-    return Evidence(
-        gaps=(
-            Gap(
-                f"no node reported {fact} as a height and a hash", f"map {fact}: [HEIGHT, HASH] in 'observe'"
-            ),
-        )
-    )
+    return Evidence(gaps=(Gap(f"no node reported {fact} as a height and a hash", MAP_POINT.format(fact)),))
 
 
 def no_growth(fact: str, ledger: Ledger) -> Gap:
@@ -129,7 +122,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
             remedy=_comparison_remedy(view, self.fact) if all_have_values else "",
             distance=disagreement.distance,
             unit=disagreement.unit,
-            causes=() if disagreement.fork is None else (Cause(kind="fork", height=disagreement.fork),),
+            causes=disagreement.causes(),
         )
         return relations.about_targets(evidence, judged)
 
@@ -322,12 +315,14 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             for node in members
         }
         reason = f"conflict in {self.fact} at height {height}: {'; '.join(side_texts)}{suffix}"
+        by_hashes = _group_by_hash_sequence(sides, ledger.reports[height])
+        seen = sides_at(height, {node: own for own, members in by_hashes.items() for node in members})
         return Evidence(
             counterexample=reason,
             nodes=nodes,
             distance=float(len(conflicts)),
             unit="heights",
-            causes=(Cause(kind="fork", height=height),),
+            causes=(Cause(kind="fork", height=height, seen=seen),),
         )
 
     def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:

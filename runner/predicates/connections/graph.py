@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, ClassVar
 from faults.fields import SetField, Targets
 from runner.judge.decision import relations
 from runner.judge.decision.baselines import graph_baseline
+from runner.judge.findings import advice
 from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import PercentField, names, parse_share
 from runner.judge.observed import graph_algorithms
@@ -26,11 +27,9 @@ if TYPE_CHECKING:
 Graph = str
 
 GRAPH_UNOBSERVED = Evidence(
-    gaps=(Gap("the graph was not observed", "run 'seatrial doctor', or allow gaps with 'missing'"),)
+    gaps=(Gap("the graph was not observed", f"run 'seatrial doctor'{advice.OR_ALLOW_GAPS}"),)
 )
-NO_BASELINE = Gap(
-    "the graph had no observed connection before the fault", "expect 'connected' in 'before: faults'"
-)
+NO_BASELINE = Gap("the graph had no observed connection before the fault", advice.EXPECT_CONNECTED)
 
 
 def with_udp_notes(view: View, graph: str, found: Evidence) -> Evidence:
@@ -419,7 +418,7 @@ class DegreeRecovers(GraphPredicate, name="degree_recovers"):
             nodes=nodes,
             share=self.share,
             summary="the peer counts have recovered",
-            remedy="expect 'connected' in 'before: faults', or exclude nodes that join later with 'but'",
+            remedy=f"{advice.EXPECT_CONNECTED}, or exclude nodes that join later with 'but'",
             distance=shortfall,
             unit="connections",
         )

@@ -8,6 +8,7 @@ from math import inf, nextafter
 
 from faults.fields import DurationField
 from runner.judge.decision.view import View
+from runner.judge.findings import advice
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Spans
@@ -110,7 +111,7 @@ class Available(Predicate, name="available", short="within"):
                 text += (
                     ", as nodes were starting or catching up" if ready > idle_since else ", and the run ended"
                 )
-                gap = Gap(text, "lengthen the run with an 'after' expectation")
+                gap = Gap(text, advice.LONGER_RUN)
                 return (
                     Evidence(gaps=(gap,), overall=True) if view.window_has_closed else Evidence(pending=gap)
                 )

@@ -362,7 +362,7 @@ def _quote_mismatch(load: WorkloadHistory, lookup: str, readers: Sequence[str]) 
 
 def _first_write(load: WorkloadHistory, writes: Mapping[str, WritesByStream]) -> tuple[Cause]:
     """Return the ``causes`` of a violation: the workload and key of the earliest write."""
-    return (Cause(workload=load.name, key=next(affected_writes(load, writes)).key),)
+    return (Cause(workload=load.name, key=next(affected_writes(load, writes)).key, nodes=tuple(writes)),)
 
 
 def _has_just_opened(load: WorkloadHistory, view: View) -> bool:

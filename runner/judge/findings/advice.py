@@ -1,0 +1,11 @@
+"""The parts of remedies that suit only some scenarios. ``runner.judge.remedies`` adapts them."""
+
+OR_ALLOW_GAPS = ", or allow gaps with 'missing'"
+LONGER_DEADLINE = "lengthen 'within'"
+LONGER_RUN = "lengthen the run with an 'after' expectation"
+RELAX_STEADY_STATE = "relax 'before: faults'"
+EXPECT_CONNECTED = "expect 'connected' in 'before: faults'"
+BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at common heights"
+MORE_HEIGHTS = "check that the nodes serve older blocks to the query by $height, or poll it more often"
+CHECK_OBSERVE = "check that 'observe' gets the fact from every target"
+MAP_POINT = "map {}: [HEIGHT, HASH] in 'observe'"
