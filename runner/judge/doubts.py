@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Sequence
-from itertools import dropwhile, pairwise
+from itertools import dropwhile, groupby, pairwise
 from math import inf
 
 from runner.judge.decision.soundness import possible_results
@@ -15,7 +16,7 @@ from runner.judge.findings.share import parse_share
 from runner.judge.findings.spans import ALWAYS, NEVER, Span, Spans
 from runner.judge.host_stalls import REMEDY
 from runner.judge.observed.block_interval import INTERVALS
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.judge.observed.visibility import RESOLUTION_S, exceeds_resolution
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, runs, unknown
 from runner.judge.signals import Seen, Signal
 from runner.judge.window import Track, Window
@@ -34,10 +35,36 @@ def evaluation_of(window: Window, track: Track) -> Evaluation:
     # Outside a recovery, silence is a gap unless the condition is about responding.
     counts_silence = is_recovery or all(_needs_response(leaf) for leaf in conjuncts(track.that))
     doubt, noise = _doubt_of(window, track) | Spans(track.damaged), _noise(window, track)
+    if is_recovery:
+        doubt -= _lasting_leak(window, signal, doubt) - Spans(track.damaged)
     missing = window.expectation.missing
     return Evaluation(
         signal, frame, window.due(track), missing, doubt, noise, _notice_s(window, track), counts_silence
     )
+
+
+def _lasting_leak(window: Window, signal: Signal, doubt: Spans) -> Spans:
+    """Return a leak that shows outside the doubted times too, and outlasts the time that the nodes lost."""
+    if signal.leak is None or doubt.overlapping(inf):
+        return NEVER
+    frame, leak = window.frame, Spans([signal.leak])
+    is_overdue = signal.leak[1] > frame.deadline + frame.stalls.lost_s(frame.opens, signal.leak[1])
+    is_certain = is_overdue and exceeds_resolution((leak - doubt).total, frame.sample_s)
+    return leak.grow(frame.sample_s, inf) if is_certain else NEVER
+
+
+def unsettled_excess(window: Window, track: Track) -> Resolution | None:
+    """Return unknown if the window, or a flap, ended during an unusual excess that is no failure yet."""
+    frame = window.frame
+    ends = [end for _, end in frame.spans[:-1]]
+    for _, samples in groupby(track.sample_results, lambda one: bisect_left(ends, one.t - EPSILON)):
+        *_, last = [list(run) for _, run in groupby(samples, lambda one: not one.finding.excess)]
+        t, finding = last[-1]
+        gap = finding.excess.unsettled if finding.excess and finding.answer is not Answer.VIOLATED else None
+        is_excused = last[0].t >= frame.excused_from and not finding.is_leak
+        if gap and t - last[0].t >= frame.tolerate_s and not is_excused:
+            return unknown(gap.text, gap.remedy)
+    return None
 
 
 def _noise(window: Window, track: Track) -> Spans:

@@ -17,7 +17,7 @@ from runner.judge.frame import Frame
 from runner.judge.host_stalls import HostStalls
 from runner.judge.observed.visibility import resolution_s
 from runner.judge.sample_results import EPSILON
-from runner.judge.signals import Seen, Signal
+from runner.judge.signals import Period, Seen, Signal
 from runner.judge.window_rules import Reading, Recovers, Recovery, Throughout, keeps_recurring, recurs_until
 
 
@@ -133,13 +133,34 @@ class Evaluation:
     # -- recovers
 
     @cached_property
+    def _leak(self) -> Spans:
+        return Spans([self.signal.leak]).grow(EPSILON, EPSILON) if self.signal.leak else NEVER
+
+    @cached_property
+    def _rule(self) -> Recovers:
+        """The window's rule. No fault exempts a leak that was not seen to end."""
+        rule = self.frame.recovers
+        return replace(rule, exempt=rule.exempt - self._leak, followed_until=self._followed_until)
+
+    @cached_property
+    def _followed_until(self) -> float:
+        """Until when a failure is watched that another fault excuses as the window closes."""
+        frame = self.frame
+        ends = [end for _, start, end in frame.others.excusing if start <= self.signal.last_sample]
+        if not ends or (max(ends) > frame.closes and not self._leak):
+            return -inf
+        excuses = (row.end for row in frame.excuses if row.effect == "exempt" and row.start <= frame.closes)
+        until = max(excuses, default=-inf) + resolution_s(frame.sample_s) + 2 * frame.sample_s
+        return until if until < inf else -inf
+
+    @cached_property
     def recovery(self) -> Recovery:
         """The recovery as observed, which gives its time."""
-        return self.frame.recovers.recovery(self.seen)
+        return self._rule.recovery(self.seen)
 
     def recovers(self) -> Answer:
         """Decide a window in which the condition must recover."""
-        worst = self.frame.recovers.recovery(self.worst())
+        worst = self._rule.recovery(self.worst())
         rule = self._lenient_rule()
         best = rule.recovery(self.best(doubt_passes=True))
         is_failing = self.recovery.outlasts_excuse or (
@@ -169,10 +190,10 @@ class Evaluation:
             end + frame.sample_s for _, end in self.doubt.overlapping(frame.opens, closes) if end < inf
         )
         return replace(
-            frame.recovers,
+            self._rule,
             deadline=frame.deadline + delay_s,
             closes=max([closes, *doubt_ends]),
-            doubted=times_of(frame.excuses, "doubt", "relapse"),
+            doubted=times_of(frame.excuses, "doubt", "relapse") - (self._leak - frame.others.active),
         )
 
     def is_recurring(self, recovery: Recovery, until: float = inf) -> bool:
@@ -201,6 +222,8 @@ class Evaluation:
         recovery, last = self.recovery, self.signal.periods[-1:]
         if recovery.outlasts_excuse:  # the network may still be recovering from the other fault
             return t in times_of(self.frame.excuses, "doubt", "relapse")
+        if last and self._awaits_end(last[0], t):
+            return True
         if last and last[0].seen is Seen.EARLY and last[0].finding.is_average and not recovery.has_lasted:
             return last[0].start <= self.frame.deadline  # a full average may show that it began in time
         failing_since = recovery.failing_since
@@ -215,7 +238,15 @@ class Evaluation:
             return t - failing_since <= 2 * resolution_s(self.frame.sample_s) + self.frame.sample_s
         return recovery.start is not None and not recovery.has_lasted and self.signal.awaits_proof
 
+    def _awaits_end(self, last: Period, t: float) -> bool:
+        """Return whether something began in the window that is a failure only if it lasts."""
+        closes, excess = self.frame.closes, last.finding.excess
+        if last.seen is not Seen.FAILED:
+            return excess is not None and excess.since <= closes and self.recovery.start is not None
+        had_recovered = self.recovery.has_lasted or (self.recovery.relapse is not None and bool(self._leak))
+        return had_recovered and self.frame.excused_from <= last.start <= closes and t < self._followed_until
+
     @cached_property
     def late_recovery(self) -> Recovery:
         """The recovery if there is no deadline."""
-        return replace(self.frame.recovers, deadline=inf, closes=inf).recovery(self.seen)
+        return replace(self._rule, deadline=inf, closes=inf).recovery(self.seen)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from math import inf
 
 from runner.judge.excuses import Excuse
+from runner.judge.findings.spans import Spans
 from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.judge.state.occurrences import Occurrence
 
@@ -27,6 +28,12 @@ class OtherFaults:
     """Likewise, the periods in which an earlier fault acts again: it flaps, or restarts a node."""
     stopped: frozenset[str] = frozenset()
     """The nodes whose recovery must be seen, and that were stopped after the window's own fault began."""
+
+    @property
+    def active(self) -> Spans:
+        """The times at which these faults act."""
+        periods = (*self.excusing, *self.disturbing)
+        return Spans((start, end) for _, start, end in periods).grow(EDGE_S, EDGE_S)
 
     def excuses(self, aftermath_s: float, within_s: float) -> tuple[Excuse, ...]:
         """Return the excuses for a relapse.

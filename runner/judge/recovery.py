@@ -35,7 +35,7 @@ STAGES = {
 }
 """The recovery stages other than ``flow_s``, which comes from heartbeats."""
 STAYS_S = 1.0
-"""The time for which a stage's condition must stay met."""
+"""The time for which a stage's condition must stay met, if the window closes before the hold is complete."""
 _RESULTS = {answer: Finding(answer, "") for answer in Answer}
 
 
@@ -77,9 +77,9 @@ def stage_windows(window: Window) -> dict[str, Window]:
 
     The stages (``STAGES``) are: the peers return, the heads agree, and the chain grows. A stage's window does
     not affect the verdict. The stage may be reached at any time before ``window`` ends, and must then last
-    for ``STAYS_S``.
+    like any other recovery in that window.
     """
-    frame = replace(window.frame, hold_s=STAYS_S, deadline=window.end)
+    frame = replace(window.frame, hold_s=max(STAYS_S, window.frame.hold_s), deadline=window.end)
     stages = {}
     for stage, predicate in STAGES.items():
         expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
@@ -127,10 +127,11 @@ def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
     """Return the seconds that each recovery stage took from the fault's end; None if it was not reached."""
     stages: dict[str, float | None] = {}
     for stage, window in windows.items():
-        recovery = window.so_far(window.joint_track).recovery
-        stages[stage] = (
-            recovery.start - window.frame.opens if recovery.has_lasted and recovery.start else None
-        )
+        evaluation = window.so_far(window.joint_track)
+        recovery, start = evaluation.recovery, evaluation.recovery.start or inf
+        has_stayed = recovery.last_met - start >= STAYS_S - window.frame.sample_s / 4
+        is_reached = recovery.has_lasted or (has_stayed and evaluation.signal.proofs.overlapping(start))
+        stages[stage] = start - window.frame.opens if is_reached else None
     return stages
 
 
@@ -171,6 +172,7 @@ def _recovery_verdict(window: Window, node: str, results: NodeResults, result: R
     recovery = _node_recovery(window, results, allows_gaps=bool(result.start and window.expectation.missing))
     is_refuted = results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
     is_refuted |= any(node in track.refuted_by for track in window.member_tracks)
+    is_refuted |= result.answer is Answer.VIOLATED and _has_lasting_excess(window, node)
     if result.answer is Answer.VIOLATED and _kept_failing(results, result):
         return NodeVerdict("violated", results.last.get(Answer.VIOLATED) or results.last[Answer.UNKNOWN])
     if recovery.start is not None and (recovery.has_lasted or result.start is not None) and not is_refuted:
@@ -201,6 +203,13 @@ def _had_forbidden_event(window: Window, node: str) -> bool:
     return any(
         track.is_irreversible and track.last and _node_result(track.last, node) is Answer.VIOLATED
         for track in window.member_tracks
+    )
+
+
+def _has_lasting_excess(window: Window, node: str) -> bool:
+    findings = (track.last for track in window.member_tracks if track.last)
+    return window.nodes[node].answer is Answer.VIOLATED and any(
+        (one.is_leak or one.excess) and _node_result(one, node) is Answer.VIOLATED for one in findings
     )
 
 

@@ -58,6 +58,8 @@ class Signal:
         self._last_known = -inf
         self.awaits_proof = False
         """Whether the latest pass needs more than time to count: a further rise, or a fuller average."""
+        self.leak: Span | None = None
+        """The period for which an amount has been above its limit, unless that was seen to end."""
 
     def extend(self, samples: Iterable[SampleResult]) -> Signal:
         """Add results in order, and return the signal."""
@@ -73,6 +75,8 @@ class Signal:
             start = self._backdate(t, seen, finding)
             if seen is Seen.FAILED and finding.polled is not None and start == t:
                 start = end = min(t, max(finding.polled, periods[-1].end + EPSILON if periods else -inf))
+            is_leak = seen is Seen.FAILED and finding.is_leak
+            self.leak = (self.leak[0] if self.leak else start, t) if is_leak else None
         is_adjacent = continues or not exceeds_resolution(t - self.last_sample, self.sample_s)
         follows_gap = not continues and exceeds_resolution(start - self._last_known, self.sample_s)
         if periods and periods[-1].seen is seen and (is_adjacent or start < t):
@@ -99,6 +103,14 @@ class Signal:
                 start = max(periods[-1].start, finding.silent_since + EPSILON)
                 if start > periods[-1].start:
                     periods[-1].end = finding.silent_since
+                    break
+                periods.pop()
+        if seen is Seen.FAILED and finding.excess:  # it has lasted, so the passes since its start were none
+            since = finding.excess.since
+            while periods and periods[-1].seen in (Seen.MET, Seen.EARLY) and periods[-1].end >= since:
+                start = max(periods[-1].start, since)
+                if start > periods[-1].start:
+                    periods[-1].end = max(periods[-1].start, start - self.sample_s)
                     break
                 periods.pop()
         # The time that a recovery takes to measure is no recovery time.

@@ -35,7 +35,8 @@ def resolve(window: Window) -> Resolution:
         for one in [window.unchecked]
         if one
     ]
-    resolution = worst([*errors, *results, *owed])
+    unsettled = filter(None, (doubts.unsettled_excess(window, track) for track in window.member_tracks))
+    resolution = worst([*errors, *results, *owed, *unsettled])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(

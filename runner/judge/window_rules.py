@@ -100,6 +100,8 @@ class Recovers:
     """The times at which another fault explains a failure that begins then."""
     doubted: Spans = NEVER
     """The times that do not count towards a relapse."""
+    followed_until: float = -inf
+    """Until when an exempt failure can outlast its excuse, if that is after ``closes``."""
 
     def recovery(self, reading: Reading) -> Recovery:
         """Return the recovery. This is its one definition, for windows, nodes, stages and live runs."""
@@ -115,7 +117,7 @@ class Recovers:
             elif not state.has_lasted or state.start is None:
                 state.start = None
             elif is_excused or self._is_exempt(start, reading):
-                is_excused, inside = True, min(end, self.closes)
+                is_excused, inside = True, min(end, max(self.closes, self.followed_until))
                 excuse_end = max((until for _, until in self.exempt.overlapping(-inf, inside)), default=inf)
                 state.outlasts_excuse = exceeds_resolution(inside - excuse_end, self.sample_s)
                 if not any(start in spans for spans in (self.exempt, self.doubted, reading.unseen)):

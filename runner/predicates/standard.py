@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from math import ceil, inf, nextafter
+from math import ceil, inf
 
 from faults.fields import DurationField
 from runner.judge.decision.view import View
@@ -15,7 +15,8 @@ from runner.judge.observed.quorum_period import QuorumPeriod
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.processes.up import Up
-from runner.predicates.service.available import Available
+from runner.predicates.service.available import Available, present_quorum
+from runner.predicates.service.outage_timer import last_work, periods_since
 from runner.predicates.service.quorum_work import Work, required_work
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
 from runner.predicates.service.serves import Serves, evaluation_time
@@ -87,9 +88,9 @@ class AvailableInFaults(Available):
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Report an outage of a healthy quorum."""
-        period, works = view.memory.quorum_at(view.now.t), required_work(view, self.fact)
+        period, works = present_quorum(view), required_work(view, self.fact)
         faults = Spans(view.memory.faults).overlapping(view.now.t, view.now.t)
-        for work in works if faults and period.is_healthy else ():
+        for work in works if faults and _is_unimpaired(period) else ():
             evidence = self._examine_work(work, period, faults[0][0], view)
             if evidence and evidence.counterexample:
                 return evidence
@@ -109,13 +110,14 @@ class AvailableInFaults(Available):
         now, within_s = work.known_until(period), self.within.seconds(view.units)
         if isinstance(now, Gap) or work.last(period, max(began, now - within_s - work.delay_s), now):
             return None
-        since, was_lost = _healthy_since(period, began, view)
-        start = max(since, began, view.since, work.begins)
-        last = work.last(period, start, now)
+        lost = (end for earlier, end in periods_since(began, period, view) if not _is_unimpaired(earlier))
+        regained = next(lost, None)
+        start = max(view.memory.quorum_at(regained or began).start, began, view.since, work.begins)
+        last = last_work(work, period, start, now, view)
         healed = max((end for _, end in view.memory.faults if end <= began), default=-inf)
-        is_recovering = last is None and (was_lost or began - healed < SETTLED_S)
+        is_recovering = last is None and (regained is not None or began - healed < SETTLED_S)
         limit = self.model_copy(update={"within": self.deadline}) if is_recovering else self
-        return limit._examine(work, period._replace(start=start), replace(view, window_has_closed=False))
+        return limit._examine(work, period, start, replace(view, window_has_closed=False))
 
     def _short_outages(self, works: Sequence[Work], view: View) -> Iterator[str]:
         for name, (_, period, end) in view.memory.quorum_by_fault(view.since, view.now.t).items():
@@ -128,11 +130,5 @@ class AvailableInFaults(Available):
                     )
 
 
-def _healthy_since(period: QuorumPeriod, began: float, view: View) -> tuple[float, bool]:
-    """Return since when there has been a healthy quorum, and whether it was lost after ``began``."""
-    while period.since > began:
-        previous = view.memory.quorum_at(nextafter(period.since, -inf))
-        if not previous.is_healthy:
-            return period.start, True
-        period = previous
-    return period.start, False
+def _is_unimpaired(period: QuorumPeriod) -> bool:
+    return bool(period.healthy) and not period.is_slowed

@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeVar
 from faults.fields import Targets
 from runner.judge.decision import observations, soundness
 from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
+from runner.judge.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed, joined
 from runner.judge.findings.share import parse_share
 
 Check = TypeVar("Check", bound=Targets)
@@ -222,6 +222,8 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         confirmed=parse_share(share).latest(confirmations),
         causes=tuple(cause for part in parts for cause in part.causes),
         measured_from=max(_non_null(part.measured_from for part in parts), default=None),
+        excess=joined(part.excess for part in parts),
+        is_leak=any(part.is_leak for part in parts),
     )
 
 

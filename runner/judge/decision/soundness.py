@@ -78,6 +78,8 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         outages=evidence.outages,
         allowed_s=evidence.allowed_s,
         explained_by=evidence.explained_by,
+        excess=None if view.negated else evidence.excess,
+        is_leak=evidence.is_leak,
     )
 
 

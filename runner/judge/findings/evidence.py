@@ -5,7 +5,7 @@ Evidence contains no result. ``runner.judge.decision.soundness`` derives held, v
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum
 from typing import Literal, NamedTuple
@@ -69,6 +69,24 @@ class Coverage:
         return f"{self.examined}{total} {self.unit}"
 
 
+class Excess(NamedTuple):
+    """A value beyond its limit, which is a failure only if it lasts. It then is one from ``since`` on."""
+
+    since: float
+    unsettled: Gap | None = None
+    """Why the window cannot hold if it ends now: the excess is more than the healthy network showed."""
+
+
+def joined(excesses: Iterable[Excess | None]) -> Excess | None:
+    """Combine the excesses of several nodes or conditions."""
+    present = [excess for excess in excesses if excess]
+    if not present:
+        return None
+    return Excess(
+        min(one.since for one in present), next((one.unsettled for one in present if one.unsettled), None)
+    )
+
+
 @dataclass(frozen=True, kw_only=True)
 class Evidence:
     """A predicate's observations at one instant. If nothing was examined, the result is unknown."""
@@ -119,6 +137,9 @@ class Evidence:
     """The longest of the ``outages`` that is no failure."""
     explained_by: tuple[frozenset[str], ...] = ()
     """For each part of a failure, the nodes whose forced stop explains it. Default: each failing node."""
+    excess: Excess | None = None
+    is_leak: bool = False
+    """Whether a failure is an amount above its limit. A disturbance explains that only while it lasts."""
 
 
 class Needs(NamedTuple):

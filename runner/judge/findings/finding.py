@@ -8,7 +8,7 @@ from enum import Enum
 from types import MappingProxyType
 from typing import NamedTuple
 
-from runner.judge.findings.evidence import Coverage
+from runner.judge.findings.evidence import Coverage, Excess
 from runner.judge.findings.spans import NEVER, Spans
 from runner.records.cause import Cause
 
@@ -63,6 +63,8 @@ class Finding(NamedTuple):
     outages: Spans = NEVER
     allowed_s: float = 0.0
     explained_by: tuple[frozenset[str], ...] = ()
+    excess: Excess | None = None
+    is_leak: bool = False
 
 
 # It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.

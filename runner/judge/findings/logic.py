@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from runner.judge.findings.evidence import joined
 from runner.judge.findings.finding import Answer, Finding
 
 SEVERITY = {Answer.VIOLATED: 0, Answer.UNKNOWN: 1, Answer.HELD: 2}
@@ -59,6 +60,8 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         measured_from=max(rate_period_starts, default=None),
         is_average=any(part.is_average for part in (worst if base.early else parts)),
         failing_period=longest(part.failing_period for part in parts),
+        excess=joined(part.excess for part in (worst if base.answer is Answer.VIOLATED else parts)),
+        is_leak=any(part.is_leak for part in worst),
         error=next((part.error for part in parts if part.error), ""),
         # A poll time dates the result only if all the worst findings have one.
         polled=max(poll_times) if len(poll_times) == len(worst) else None,

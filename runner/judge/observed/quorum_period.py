@@ -24,11 +24,20 @@ class QuorumPeriod(NamedTuple):
     """The helpers that run unimpaired, with no fault between them and ``healthy``."""
     helpers: tuple[str, ...] = ()
     """All running helpers that reach ``healthy``."""
+    damaged: tuple[str, ...] = ()
+    """The nodes in ``healthy`` whose disk was wiped or damaged, if there is no quorum without them."""
+    rolling_since: float = inf
+    """If a batch of a roll began this period: the last change that was no such batch."""
+
+    @property
+    def timed_from(self) -> float:
+        """The earliest start of an outage."""
+        return min(self.start, self.rolling_since)
 
     @property
     def is_healthy(self) -> bool:
-        """Whether there is a quorum that no fault slows down."""
-        return bool(self.healthy) and not self.is_slowed
+        """Whether there is a quorum that no fault slows down or has damaged."""
+        return bool(self.healthy) and not (self.is_slowed or self.damaged)
 
 
 class FaultQuorum(NamedTuple):

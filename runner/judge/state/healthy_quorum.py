@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from faults.conditions.condition import link_condition_kinds, node_condition_kinds
 from faults.quorum import is_quorum
 from faults.voting import running_stake
+from runner.judge.findings.spans import Spans
 from runner.judge.observed.node_states import Duty, NodeStates
 from runner.judge.observed.node_states import State as NodeState
 from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
@@ -76,7 +77,9 @@ class HealthyQuorums:
         period = self._cached_period(t, index, without | idle, stopped)
         # The previous period ends when a change begins, and this one starts when the change is done.
         since = max(start, changes[index].at) if index >= 0 else start
-        return period._replace(start=max(period.start, start), since=since)
+        return period._replace(
+            start=max(period.start, start), since=since, rolling_since=max(period.rolling_since, start)
+        )
 
     def modelled(self, t: float) -> QuorumPeriod:
         """Return the quorum that the faults leave at ``t``, once the nodes that are starting have started."""
@@ -108,12 +111,32 @@ class HealthyQuorums:
         key = index, len(changes), membership.since(t), len(membership.times), without, stopped
         if key not in self._periods:
             changes = changes[: index + 1]
-            period = self._period(changes, membership.at(t), without, stopped)
+            damaged = frozenset[str]().union(*map(_lost_data, changes))
+            period = self._period(changes, membership.at(t), without | damaged, stopped)
             if changes and not period.healthy:
                 unslowed = [*changes[:-1], self._without_slowdowns(changes)]
-                period = self._period(unslowed, membership.at(t), without, stopped)._replace(is_slowed=True)
-            self._periods[key] = period
+                period = self._period(unslowed, membership.at(t), without | damaged, stopped)._replace(
+                    is_slowed=True
+                )
+            if damaged and not period.healthy:
+                period = self._period(changes, membership.at(t), without, stopped)
+                period = period._replace(damaged=tuple(node for node in period.healthy if node in damaged))
+            self._periods[key] = period._replace(rolling_since=self._rolling_since(changes))
         return self._periods[key]
+
+    def _rolling_since(self, changes: Sequence[AppliedState]) -> float:
+        """Return when the last of these changes was done that did not just continue a roll."""
+        faults = self._timeline.occurrences.values()
+        rolls = {fault.name: (fault.start, fault.end or inf) for fault in faults if fault.rolls}
+        if not rolls:
+            return inf
+        others = (one for fault in faults if fault.name not in rolls for one in fault.intervals)
+        edges = [
+            *(t for one in others for t in (one.start, one.end) if t),
+            *(fault.start for fault in faults),
+        ]
+        rolling = Spans(rolls.values()).grow(0.0, 1e-3) - Spans((t - 1e-3, t + 2e-3) for t in edges)
+        return next((change.done for change in reversed(changes) if change.scheduled_at not in rolling), inf)
 
     def by_fault(self, start: float, end: float) -> dict[str, FaultQuorum]:
         """Return the quorum of each fault in a time range. A fault without an end lasts until ``end``."""
@@ -155,7 +178,7 @@ class HealthyQuorums:
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
         running = [node for node in started if node not in stopped]
         links = _Links(last_change.state, self._baseline(changes))
-        impaired = _impaired(last_change.state).union(without, *map(_lost_data, changes))
+        impaired = _impaired(last_change.state) | without
         departed = _certainly_departed(possible)
         for assumption in _assumptions(possible):
             candidates = [n for n in running if n not in impaired and n not in assumption.departed]

@@ -72,6 +72,14 @@ class Occurrence:
         return frozenset(self.targets) - units if units <= set(self.targets) else frozenset()
 
     @property
+    def rolls(self) -> bool:
+        """Whether it takes its targets in turns: each batch is restarted, or gets the fault for a while."""
+        batches = sorted({(one.start, one.end or inf) for one in self.intervals if one.units is not None})
+        if len({start for start, _ in batches}) < 2:
+            return False
+        return "version" in self.claims or batches[0][1] <= batches[-1][0] + 1e-6
+
+    @property
     def flaps(self) -> bool:
         """Whether the whole fault is repeatedly applied and removed."""
         return len(self.intervals) > 1 and all(interval.units is None for interval in self.intervals)

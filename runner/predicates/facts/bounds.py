@@ -10,9 +10,11 @@ from typing import TYPE_CHECKING, Any
 from faults.bounds import format_amount, threshold
 from faults.fields import Bound, Relative, Targets
 from runner.judge.decision import relations
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed, joined
 from runner.judge.findings.share import names, parse_share
 from runner.judge.observed import graph_algorithms
+from runner.judge.observed.builtin_facts import RESOURCE_FACTS
+from runner.judge.observed.time_series import COUNTER_SUFFIX
 from runner.predicates.connections.graph import (
     GRAPH_UNOBSERVED,
     adjacency,
@@ -24,7 +26,9 @@ from runner.predicates.connections.graph import (
 )
 from runner.predicates.connections.reported import at_both_ends, graph_needs, within_coverage
 from runner.predicates.facts import relative_bounds
+from runner.predicates.facts.counters import is_position
 from runner.predicates.facts.node_bounds import (
+    COMPUTED_FACTS,
     DEPTHS,
     baseline_of,
     examine_fact,
@@ -115,7 +119,12 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         caveats=(OLD_DEPTH,) if bound.fact in DEPTHS and not view.memory.has_final_audit else (),
         distance=max((distance for _, distance in results.values()), default=0.0),
         unit=number.unit if number else "",
+        is_leak=_limits_an_amount(view, bound),
     )
+    if is_relative and share == "all":
+        failing = [node for node, ((outcome, _), _) in results.items() if outcome is Observed.MISMATCH]
+        peaks = (relative_bounds.peak_in_progress(view.of_layer(n), bound, n) for n in failing or nodes)
+        evidence = replace(evidence, excess=joined(peaks))
     reported = view.memory.texts.get(bound.fact, {}).values() if bound.value == "before" else None
     if reported is not None and not any("before" in series.values for series in reported):
         text = f"has never reported the text 'before' as its {bound.fact}"
@@ -123,6 +132,16 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
     return (
         _with_baselines(view, bound, evidence, {n: before.get(n) for n in nodes}) if is_relative else evidence
     )
+
+
+def _limits_an_amount(view: View, bound: Bound) -> bool:
+    """Return whether a bound caps something that a node holds and releases, unlike a count or a lag."""
+    fact = bound.fact
+    if bound.op not in ((">", ">=") if view.negated else ("<", "<=")):
+        return False
+    if not isinstance(bound.value, Relative):
+        return fact in RESOURCE_FACTS
+    return not (fact in COMPUTED_FACTS or fact.endswith(COUNTER_SUFFIX) or is_position(view, fact))
 
 
 def _examine_number(view: View, bound: Bound, value: Any, before: float | None) -> tuple[NodeEvidence, float]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 from faults.bounds import Incomparable, absolute, as_number
 from faults.fields import Bound, Relative
 from runner.judge.decision.time_alignment import polled_at
-from runner.judge.findings.evidence import NodeEvidence, Observed
+from runner.judge.findings.evidence import Excess, Gap, NodeEvidence, Observed
 from runner.predicates.facts.counters import PACE_FACTOR, is_position
 
 if TYPE_CHECKING:
@@ -30,6 +30,8 @@ class Level(NamedTuple):
     usual: float
     peak: float
     peak_s: float = 0.0
+    seen_s: float = 0.0
+    """The longest time for which a peak may have lasted before the first fault."""
 
 
 @dataclass
@@ -39,6 +41,8 @@ class Baselines:
     levels: Mapping[str, Level]
     at: float | None = None
     values: Mapping[str, float] = field(default_factory=dict)
+    beyond_since: Mapping[str, float] = field(default_factory=dict)
+    """For the nodes with peaks: since when the value has been beyond the usual level's limit, if it is."""
 
 
 def is_early(view: View) -> bool:
@@ -90,16 +94,30 @@ def baselines(
         )
     known: Baselines = memory.fact_baselines[cache_key]
     if known.at != view.now.t:
-        lasting = _lasting_peaks(view, bound, known.levels, numbers)
+        known.beyond_since = _beyond_since(view, bound, known.levels, numbers)
+        lasting = {
+            n for n, since in known.beyond_since.items() if view.now.t - since >= known.levels[n].peak_s
+        }
         known.at = view.now.t
         known.values = {n: level.usual if n in lasting else level.peak for n, level in known.levels.items()}
     return known.values
 
 
-def _lasting_peaks(
+def peak_in_progress(view: View, bound: Bound, node: str) -> Excess | None:
+    """Return a node's excess over the limit of its usual level, once ``baselines`` has seen this sample."""
+    known = view.memory.fact_baselines.get((bound, view.memory.prefix, None))
+    if not known or node not in known.beyond_since or (bound.op in ("<", "<=")) != _limits_from_above(bound):
+        return None
+    since = known.beyond_since[node]
+    text = f"{node} missed {bound} from {view.at(since)} on, for longer than in any peak before the faults"
+    is_unusual = view.now.t - since > known.levels[node].seen_s
+    return Excess(since, Gap(text, "lengthen the window") if is_unusual else None)
+
+
+def _beyond_since(
     view: View, bound: Bound, levels: Mapping[str, Level], numbers: Callable[[Snapshot], Mapping[str, float]]
-) -> set[str]:
-    """Return the nodes whose value has been beyond the usual level's limit for too long to be a peak."""
+) -> dict[str, float]:
+    """Return since when values have been beyond the usual level's limit, looking back for one ``peak_s``."""
     sign = 1 if _limits_from_above(bound) else -1
     try:
         limits = {
@@ -108,8 +126,8 @@ def _lasting_peaks(
             if level.peak != level.usual
         }
     except Incomparable:
-        return set()
-    lasting = set()
+        return {}
+    since: dict[str, float] = {}
     for sample in [view.now, *(one for one in reversed(view.memory.recent_samples) if one.t < view.now.t)]:
         if not limits:
             break
@@ -117,9 +135,11 @@ def _lasting_peaks(
         limits = {
             node: limit for node, limit in limits.items() if sign * (values.get(node, limit) - limit) > 0
         }
-        lasting |= {node for node in limits if view.now.t - sample.t >= levels[node].peak_s}
-        limits = {node: limit for node, limit in limits.items() if node not in lasting}
-    return lasting
+        since |= dict.fromkeys(limits, sample.t)
+        limits = {
+            node: limit for node, limit in limits.items() if view.now.t - sample.t < levels[node].peak_s
+        }
+    return since
 
 
 def _with_earlier_polls(view: View, fact: str, node: str, by_time: Mapping[float, float]) -> list[Reading]:
@@ -154,7 +174,10 @@ def _level(view: View, bound: Bound, node: str, readings: Sequence[Reading]) -> 
     peak = sorted(max(sign * value for _, value in run) for run in runs)[-2]
     lasts_s = sorted(run[-1][0] - run[0][0] for run in runs)[-2] + (end - readings[-2][0])
     usual = min(peak, max(base, median(2)))
-    return Level(sign * usual, sign * peak, 2 * max(view.lately_s, lasts_s))
+    half_way = (usual + peak) / 2  # a drift just above the base is no part of a peak
+    peaks = [list(run) for is_high, run in groupby(readings, lambda r: sign * r[1] >= half_way) if is_high]
+    seen_s = max(lasts_s, *(run[-1][0] - run[0][0] for run in peaks)) + (end - readings[-2][0])
+    return Level(sign * usual, sign * peak, 2 * max(view.lately_s, lasts_s), seen_s)
 
 
 def _is_counting(view: View, fact: str, node: str, values: Sequence[float]) -> bool:

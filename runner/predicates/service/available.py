@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
-from math import inf, nextafter
+from math import inf
 
 from faults.fields import DurationField
 from runner.judge.decision.view import View
@@ -13,12 +12,12 @@ from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Spans
 from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.node_states import Duty, State
 from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.predicates.node_predicate import FactField
 from runner.predicates.predicate import Predicate
-from runner.predicates.service.quorum_work import Work, required_work
+from runner.predicates.service.outage_timer import able_since, able_times, last_work, periods_since
+from runner.predicates.service.quorum_work import IN_FLIGHT_S, Work, required_work
 
 CHAINED = 2
 """An outage of this many limits is not explained by the changes of the faults during it."""
@@ -40,10 +39,11 @@ class Available(Predicate, name="available", short="within"):
     unimpaired, a request of each workload is acknowledged and ``fact`` passes its highest value
     at least once in every ``within``.
 
-    The ``within`` timer restarts whenever a fault begins, changes or ends. Any fault but an upgrade impairs
-    its node, and a node whose disk was wiped or damaged stays impaired. Only the nodes that the quorum
-    reaches count as serving. The timer waits while the quorum needs a node that is starting or replaying its
-    blocks. Each layer's ``fact`` must rise. With a register workload, only writes count.
+    The ``within`` timer restarts whenever a fault begins, changes or ends, but not with the batches of a
+    roll. Any fault but an upgrade impairs its node. A quorum that needs a node whose disk was wiped or
+    damaged counts once it has worked. Only the nodes that the quorum reaches count as serving. The timer
+    waits while the quorum needs a node that is starting or replaying its blocks. Each layer's ``fact`` must
+    rise. With a register workload, only writes count.
 
     The result is unknown if an outage occurs while link, clock or resource faults impair every quorum, or
     while the quorum needs a node that lags behind. It is also unknown if no requests are sent to the
@@ -72,17 +72,17 @@ class Available(Predicate, name="available", short="within"):
         works = required_work(view, self.fact)
         if view.window_has_closed and (gap := self._unexamined_outage(works, view)):
             return Evidence(gaps=(gap,), overall=True)
-        period = view.memory.quorum_at(view.now.t)
+        period = present_quorum(view)
         if not period.healthy:
             return Evidence(nodes={})
         # The quorum may be much older than the window and its fault. An outage from before both is ignored.
-        period = period._replace(start=max(period.start, min(view.since, view.begun or inf)))
+        start = max(period.timed_from, min(view.since, view.begun or inf))
         no_work = Gap("there is no workload and no 'fact'", "add a workload, or set 'fact'")
-        return [self._examine(work, period, view) for work in works] or Evidence(gaps=(no_work,))
+        return [self._examine(work, period, start, view) for work in works] or Evidence(gaps=(no_work,))
 
     def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
         """Yield the quorum's nodes with a deadline, until it is seen to work well after the last change."""
-        period = view.memory.quorum_at(view.now.t)
+        period = present_quorum(view)
         start = max(period.start, view.zero)
         for work in required_work(view, self.fact) if period.healthy else ():
             if isinstance(now := work.known_until(period), Gap):
@@ -90,22 +90,30 @@ class Available(Predicate, name="available", short="within"):
             idle_since = work.last(period, start, now) or start
             if idle_since < start + RESOLUTION_S or now - idle_since > max(RESOLUTION_S, work.usual_s):
                 allowed_s = self.within.seconds(view.units) + work.delay_s + allowance_s
-                due = _ready_since(work, period, idle_since, view) + allowed_s
+                due = able_since(able_times(work, period, idle_since, view), view) + allowed_s
                 yield from ((node, due) for node in period.healthy)
 
-    def _examine(self, work: Work, period: QuorumPeriod, view: View) -> Evidence:
+    def _examine(self, work: Work, period: QuorumPeriod, start: float, view: View) -> Evidence:
         now, within_s = work.known_until(period), self.within.seconds(view.units)
         if isinstance(now, Gap):
             return Evidence(gaps=(now,))
-        start = max(period.start, work.begins)
-        last = work.last(period, start, now)
+        start = max(start, work.begins)
+        last = last_work(work, period, start, now, view)
         idle_since = start if last is None else last
         allowed_s = within_s + work.delay_s
         overdue_s = max(RESOLUTION_S, work.usual_s) if view.window_has_closed else inf
         if now - idle_since > min(allowed_s, overdue_s):
-            ready = _ready_since(work, period, idle_since, view)
+            able = able_times(work, period, idle_since, view)
+            ready = able_since(able, view)
             if now - ready > allowed_s:
                 return self._outage(work, period, ready, now, view)
+            if able.clip(idle_since, now).total > allowed_s:
+                text = (
+                    f"{work.symptom} since {view.at(idle_since)}, but the quorum was lost too often to judge"
+                )
+                return Evidence(
+                    gaps=(Gap(text, "leave more time between the batches, or make them smaller"),)
+                )
             if ready > idle_since or (view.window_has_closed and view.phase == "always"):
                 text = f"{work.symptom} since {view.at(idle_since)}"
                 text += (
@@ -123,7 +131,7 @@ class Available(Predicate, name="available", short="within"):
             long_ago = now - CHAINED * within_s
             if (
                 long_ago > work.begins
-                and _had_quorum(view, long_ago)
+                and _had_quorum(period, long_ago, view)
                 and not work.last(period, long_ago, now)
             ):
                 text = f"{work.symptom} for {now - long_ago:g} s, but the faults changed too often to judge"
@@ -135,10 +143,16 @@ class Available(Predicate, name="available", short="within"):
 
     def _outage(self, work: Work, period: QuorumPeriod, start: float, end: float, view: View) -> Evidence:
         within_s = self.within.seconds(view.units)
-        text = f"the quorum {names(period.healthy)} was connected"
-        text += f"{'' if period.is_slowed else ' and unimpaired'} since {view.at(period.start)}"
+        text = (
+            f"{'a quorum' if start < period.start else f'the quorum {names(period.healthy)}'} was connected"
+        )
+        text += "" if period.is_slowed else " and unimpaired"
+        text += f" since {view.at(min(start, max(period.start, view.zero)))}"
         text += f", but {work.symptom} from {view.at(start)} on"
         doubt = _SLOWED if period.is_slowed else None if period.is_certain else _UNCONFIRMED
+        if period.damaged and not work.last(period, period.start + IN_FLIGHT_S, end):
+            lost = f"that quorum needs {names(period.damaged)}, whose disk was wiped or damaged"
+            doubt = Gap(lost, "leave a quorum of nodes that keep their data")
         if doubt := doubt or work.doubt(period, start, end, within_s):
             return Evidence(gaps=(Gap(f"{text}; {doubt.text}", doubt.remedy),))
         allowed_s = within_s + work.delay_s
@@ -153,7 +167,11 @@ class Available(Predicate, name="available", short="within"):
 
     def _unexamined_outage(self, works: Sequence[Work], view: View) -> Gap | None:
         """Return a gap if the work ceased under every fault of a kind, and all were too short to judge."""
-        faults = {name: fault for name, fault in _faults(view).items() if fault.period.healthy}
+        faults = {
+            name: fault
+            for name, fault in _faults(view).items()
+            if fault.period.healthy and not fault.period.damaged
+        }
         if any(fault.length_s > self.within.seconds(view.units) for fault in faults.values()):
             return None
         for work in works:
@@ -198,25 +216,12 @@ def _faults(view: View) -> Mapping[str, FaultQuorum]:
     return view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
 
 
-def _ready_since(work: Work, period: QuorumPeriod, since: float, view: View) -> float:
-    """Return the time, from ``since`` on, at which enough nodes had started and caught up to do some work."""
-    states, ready = view.memory.states, {}
-    for node in (*period.healthy, *period.gateways):
-        unready = states.exempt(node, Duty.RESPOND) | states.spans(node, State.CATCHING_UP)
-        ready[node] = max((end for _, end in unready.clip(since, view.now.t)), default=since)
-
-    def has_quorum(t: float) -> bool:
-        others = view.memory.quorum_at(view.now.t, frozenset(node for node in ready if ready[node] > t))
-        return bool(others.healthy) and others.is_slowed == period.is_slowed
-
-    times = sorted(set(ready.values()))
-    quorum_ready = times[bisect_left(times, True, hi=len(times) - 1, key=has_quorum)]
-    return max(quorum_ready, min((ready[node] for node in work.entrances(period)), default=since))
-
-
-def _had_quorum(view: View, start: float) -> bool:
-    """Return whether the window has had some quorum all the time since ``start``."""
+def present_quorum(view: View) -> QuorumPeriod:
+    """Return the quorum at this sample. A node whose disk was damaged can be a member only if it responds."""
     period = view.memory.quorum_at(view.now.t)
-    while period.healthy and period.since > start:
-        period = view.memory.quorum_at(nextafter(period.since, -inf))
-    return bool(period.healthy) and start >= view.since
+    silent = frozenset(node for node in period.damaged if not view.node(node).answers)
+    return view.memory.quorum_at(view.now.t, silent) if silent else period
+
+
+def _had_quorum(period: QuorumPeriod, start: float, view: View) -> bool:
+    return start >= view.since and all(earlier.healthy for earlier, _ in periods_since(start, period, view))

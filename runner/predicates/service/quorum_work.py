@@ -9,7 +9,9 @@ from runner.judge.decision import layer_split
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Gap, Needs
 from runner.judge.findings.share import names
+from runner.judge.findings.spans import Spans
 from runner.judge.observed.block_interval import INTERVALS
+from runner.judge.observed.node_states import Duty
 from runner.judge.observed.quorum_period import QuorumPeriod
 from runner.predicates.chain.progress import rise
 from runner.predicates.facts.counters import new_values
@@ -144,15 +146,18 @@ class NewValues:
                 n for n in rises or period.healthy if not (r := rises.get(n)) or r.measured_s < within_s
             ]
             return Gap(f"it was not observed at {names(unobserved)}", "check that 'observe' gets the fact")
-        advancing = frozenset(
-            node
-            for node, r in rises.items()
-            if r and r.increase > 0 and self._highs[node].unchanged_since() > base
-        )
+        advancing = frozenset(node for node in rises if self._was_seen_catching_up(node, base, end))
         if advancing and not view.memory.quorum_at(end, advancing).is_healthy:
             text = f"that quorum needs {names(sorted(advancing))}, which had not caught up"
             return Gap(text, "raise 'within', or leave more time between the faults")
         return None
+
+    def _was_seen_catching_up(self, node: str, start: float, end: float) -> bool:
+        memory = self._view.memory
+        owed = Spans([(start, end)]) - memory.states.exempt(node, Duty.RESPOND)
+        since = owed[-1][0] if owed else end
+        advance = rise(memory.series(self._fact)[node], end, since)
+        return bool(advance and advance.increase > 0 and self._highs[node].unchanged_since() > since)
 
 
 Work = Acknowledgements | NewValues

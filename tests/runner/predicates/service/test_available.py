@@ -31,7 +31,7 @@ def slow(ms, blocks=("12345",), pairs=((0, 0),)):
 def quorum(*states, quorum=0.5, baseline=None):
     """Return the healthy and the connected nodes after the states, which are applied a second apart."""
     changes = [AppliedState(t, t, t, state) for t, state in enumerate([baseline or {}, *states])]
-    timeline = SimpleNamespace(occurrences={"f": SimpleNamespace(start=1.0, claims=())})
+    timeline = SimpleNamespace(occurrences={"f": SimpleNamespace(start=1.0, claims=(), rolls=False)})
     header = {"nodes": [{"name": name} for name in N], "quorum": quorum}
     line = ModelTimeline(changes)
     states = NodeTimeline(line)
