@@ -42,8 +42,7 @@ def test_the_documented_output_is_what_the_judge_prints(verdict, recordings):
         app, ["judge", str(recordings / verdict)], env={"COLUMNS": "80", "LINES": "24"}
     )
     assert result.exit_code == int(exit_code)
-    for excerpt in output.split("\n…\n"):
-        assert excerpt in result.stdout
+    assert output.partition("Report: ")[0] == result.stdout.partition("Report: ")[0]
 
 
 @pytest.mark.parametrize("verdict", VERDICTS)

@@ -154,7 +154,7 @@ def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> 
         ended_by = "" if stopped_as_invalid else scheduler.ended_by
         data = to_json(gate, final.decision, final.history.results, is_over=not ended_by, ended_by=ended_by)
         folder.store(data)
-        RunDirectory(folder.path).write(folder.path / "summary.md", markdown(data))
+        RunDirectory(folder.path).write(folder.path / "summary.md", markdown(data, folder.path))
     except GateFolderError as error:
         raise InputError(str(error)) from None
     except (NetworkError, DirectoryError) as error:

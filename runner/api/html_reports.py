@@ -34,7 +34,7 @@ def write_gate(folder: Path, gate: Mapping[str, Any], file: Path | None = None) 
     from runner.reports.html.campaign import render_gate_report
 
     _write_trials(folder)
-    write(file or folder / FILE, render_gate_report(gate))
+    write(file or folder / FILE, render_gate_report(gate, folder))
 
 
 def write_summary(folder: Path, summary: Mapping[str, Any], file: Path | None = None) -> None:

@@ -81,7 +81,8 @@ def _write_reports(
     events: list[dict[str, Any]] = []
     try:
         events = list(Reader(directory / "journal.jsonl"))
-        (directory / "junit.xml").write_text(junit([verdict], took_s=[duration_s(events)]), encoding="utf-8")
+        xml = junit([verdict], took_s=[duration_s(events)], folders=[directory])
+        (directory / "junit.xml").write_text(xml, encoding="utf-8")
         (directory / "picture.svg").write_text(render_run_chart(events, verdict), encoding="utf-8")
         text = json.dumps(journal(scenario, events, verdict), indent=2, ensure_ascii=False)
         (directory / "chaostoolkit-journal.json").write_text(text + "\n", encoding="utf-8")

@@ -123,9 +123,9 @@ def gate(
         except CampaignInterrupt as interrupt:
             result = interrupt.result
     if markdown is not None:
-        output.append(markdown, report.markdown(result.data))
+        output.append(markdown, report.markdown(result.data, result.folder))
     if junit is not None:
-        output.write(junit, gate_junit(result.data))
+        output.write(junit, gate_junit(result.data, result.folder))
     if json:
         console.out(jsonlib.dumps(result.data, indent=2, ensure_ascii=False))
     else:

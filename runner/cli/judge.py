@@ -42,6 +42,9 @@ def judge(
     blind_spots: Annotated[
         bool, typer.Option("--blind-spots", help="Find a held run's blind spots even if the run is large.")
     ] = False,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", "-v", help="Print the evidence behind the verdict.")
+    ] = False,
 ) -> None:
     """Recompute a run's verdict from its journal."""
     from runner.engine.replay import recorded_discovery
@@ -71,12 +74,12 @@ def judge(
         console.out(jsonlib.dumps(verdict, indent=2, ensure_ascii=False))
     else:
         paint = console.paint(sys.stdout, wanted=not no_color)
-        width, height = console.size()
+        width, _ = console.size()
         if quiet:
             console.out(run_summary.one_line(verdict, str(folder), paint))
         else:
             text = run_summary.summary(
-                verdict, directory=str(folder), width=width, height=height, paint=paint
+                verdict, directory=str(folder), width=width, verbose=verbose or blind_spots, paint=paint
             )
             console.out(text, end="")
     raise typer.Exit(int(verdict["exit_code"]))

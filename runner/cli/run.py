@@ -143,7 +143,10 @@ def run(
     json: JsonFlag = False,
     quiet: Quiet = False,
     verbose: Annotated[
-        bool, typer.Option("--verbose", "-v", help="Write logs/diagnostic.log in the run directory.")
+        bool,
+        typer.Option(
+            "--verbose", "-v", help="Print the evidence behind the verdict, and write logs/diagnostic.log."
+        ),
     ] = False,
     no_color: NoColor = False,
     blind_spots: Annotated[

@@ -100,9 +100,18 @@ def _observations(finding: Finding, failing: Mapping[str, str]) -> tuple[Observa
 
 
 def _course(window: Window, track: Track, result: Resolution, failure: Finding) -> str:
-    """Return what the window's reason adds to the failure that it quotes."""
-    was_met = any(one.answer is Answer.HELD for one in track.all_results)
-    if track.cumulative or result.answer is not Answer.VIOLATED or (window.phase == "after" and not was_met):
+    """Return when an invariant failed, or what a recovery's reason adds to the failure that it quotes."""
+    if track.cumulative or result.answer is not Answer.VIOLATED or result.failed_at is None:
+        return ""
+    passes = [one.t for one in track.all_results if one.answer is Answer.HELD]
+    if window.phase != "after":
+        frame = window.frame
+        end = next((t for t in passes if t > result.failed_at), None)
+        until = " on" if end is None else f" to {end - frame.zero:.1f} s"
+        tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
+        repeats = ", and repeatedly" if result.recurs else ""
+        return f"from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
+    if not passes:
         return ""
     before, quote, after = result.reason.partition(failure.reason or result.reason)
     return before.removesuffix(": ") + after if quote else ""

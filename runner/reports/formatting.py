@@ -15,9 +15,18 @@ from faults.name_lists import ranges
 from runner.records.time_format import digits, format_measured, under
 
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]")
+_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|m)\b)")
 _STYLES = {"bold": "1", "dim": "2", "red": "31", "green": "32", "yellow": "33", "cyan": "36"}
-TONES = {"held": "green", "violated": "red", "inconclusive": "yellow", "unknown": "yellow"}
-"""The colour of each verdict."""
+TONES = {
+    "held": "green",
+    "violated": "red",
+    "inconclusive": "yellow",
+    "unknown": "yellow",
+    "launch": "green",
+    "do not launch": "red",
+    "cannot tell": "yellow",
+}
+"""The colour of each verdict and decision."""
 
 
 @dataclass(frozen=True)
@@ -48,11 +57,18 @@ def truncate(text: str, width: int) -> str:
     return text if len(text) <= width else text[: max(width - 1, 0)].rstrip() + "…"
 
 
-def wrap(text: str, width: int, *, lines: int | None = None) -> list[str]:
-    """Wrap text to ``width`` characters. Beyond ``lines`` lines, if given, truncate with an ellipsis."""
+def wrap(text: str, width: int, *, lines: int | None = None, hanging: str = "") -> list[str]:
+    """Wrap text to ``width`` characters, without splitting a word, or a number from its unit.
+
+    ``hanging`` indents all lines but the first. Beyond ``lines`` lines, if given, truncate with an ellipsis.
+    """
     import textwrap
 
-    wrapped = textwrap.wrap(clean(text), width, break_long_words=True, break_on_hyphens=False)
+    glued = _BEFORE_UNIT.sub("\0", clean(text))
+    wrapped = textwrap.wrap(
+        glued, width, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False
+    )
+    wrapped = [line.replace("\0", " ") for line in wrapped]
     if lines is None or len(wrapped) <= lines:
         return wrapped
     return [*wrapped[: lines - 1], truncate(" ".join(wrapped[lines - 1 :]), width)]
@@ -74,6 +90,11 @@ def format_duration(seconds: float | None) -> str:
         return f"{seconds:.1f} s"
     minutes, rest = divmod(round(seconds), 60)
     return f"{minutes} m {rest:02d} s"
+
+
+def format_limit(seconds: float | None) -> str:
+    """Format a duration that was chosen, not measured: ``15 s``, ``0.25 s`` or ``3 m 20 s``."""
+    return f"{seconds:g} s" if seconds is not None and seconds < 120 else format_duration(seconds)
 
 
 def format_sampled(seconds: float | None, resolution_s: float | None) -> str:

@@ -2,138 +2,71 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
 from typing import Any
 
-from runner.judge.findings.share import names
-from runner.reports.blind_spots import MAX_INCIDENTS, not_checked
-from runner.reports.formatting import Paint, clean, count, format_sampled, truncate, wrap
-from runner.reports.standard_checks import not_checked_lines, waiver_lines
+from runner.reports.blind_spots import not_checked
+from runner.reports.digest.gate import gate_digest
+from runner.reports.digest.text import digest_lines, markdown_block
+from runner.reports.formatting import Paint, clean, count, format_sampled
+from runner.reports.html import FILE
+from runner.reports.text_table import table_lines
 
-TONES = {"launch": "green", "do not launch": "red", "cannot tell": "yellow"}
 HEADING = ("scenario", "held", "pass rate", "recovered after", "baseline")
 RULE_HEADING = ("rule", "status", "evidence")
-MAX_BLIND_SPOTS = 6
-"""The number of blind spots in the terminal."""
-_STATUS_TONES = {"passed": "green", "failed": "red"}
 
 
 def render_text(
     gate: Mapping[str, Any], *, directory: str, width: int = 80, paint: Paint | None = None
 ) -> str:
-    """Format the decision, one line per rule, one per series, and the path of the folder."""
-    paint = paint or Paint()
-    answer = str(gate["answer"])
-    lines = [f"{paint(clean(gate['gate']), 'bold')}: {paint(answer.upper(), 'bold', TONES[answer])}"]
-    for reason in headline(gate):
-        for i, part in enumerate(wrap(reason, width - 4)):
-            bullet = "  - " if i == 0 else "    "
-            lines.append(f"{bullet}{paint(part, 'bold')}")
-    for text in blind_spots(gate, limit=MAX_BLIND_SPOTS):
-        for i, part in enumerate(wrap(text, width - 4)):
-            indent = "  " if i == 0 else "    "
-            lines.append(indent + part)
-    if rule_lines := _rule_lines(gate, paint):
-        lines += ["", *rule_lines]
-    lines += ["", *_series_table(gate, width, paint)]
-    lines += ["", *(f"  {text}" for text in notes(gate)), f"  details: {clean(directory)}"]
-    return "\n".join(lines) + "\n"
+    """Format the gate's digest, one line per series, and the path of the report."""
+    paint, digest = paint or Paint(), gate_digest(gate, Path(directory))
+    items = [replace(one, report=one.report and str(Path(directory, one.report))) for one in digest.items]
+    lines = digest_lines(replace(digest, items=items), width, paint)
+    lines += ["", *table_lines(series_table(gate), width, paint), *(f"  {text}" for text in notes(gate))]
+    return "\n".join([*lines, f"Report: {clean(Path(directory, FILE))}"]) + "\n"
 
 
-def _rule_lines(gate: Mapping[str, Any], paint: Paint) -> list[str]:
-    """Format each rule's name, status and evidence as one unwrapped line, so that logs can be searched."""
-    rule_rows = rules(gate, most=6)
-    rule_width = max((len(name) for name, _, _ in rule_rows), default=0)
-    lines = []
-    for rule, status, evidence in rule_rows:
-        status_cell = paint(f"{status:<14}", _STATUS_TONES.get(status, "yellow"))
-        lines.append(f"  {rule:<{rule_width}}  {status_cell}  {evidence}")
-    return lines
-
-
-def _series_table(gate: Mapping[str, Any], width: int, paint: Paint) -> list[str]:
-    """Format a heading and one line per series of trials, for a terminal of ``width`` characters."""
-    rows = [row(series) for series in gate["series"]]
-    # The other columns and the gaps take about 54 characters. Names get the rest, but at least 12.
-    available_width = max(width - 54, 12)
-    longest_name = max(len(cells[0]) for cells in [HEADING, *rows])
-    name_width = min(longest_name, available_width)
-    return [
-        paint(_format_series_line(HEADING, name_width), "dim"),
-        *(_format_series_line(cells, name_width) for cells in rows),
+def markdown(gate: Mapping[str, Any], folder: Path | None = None) -> str:
+    """Format the digest, the series and the folded evidence for a CI job summary."""
+    digest = gate_digest(gate, folder)
+    heading, *series = series_table(gate)
+    spots = [f"{label}: {text}" for label, texts in blind_spots(gate).items() for text in texts]
+    blocks = [
+        [f"## {escape_markdown(digest.name)}: {digest.result}"],
+        [f"{escape_markdown(digest.about)}."],
+        [markdown_block(digest.items)],
+        markdown_table(heading, series),
+        [f"- {escape_markdown(text)}" for text in notes(gate)],
+        ["<details><summary>The evidence for each rule</summary>"],
+        markdown_table(RULE_HEADING, rules(gate)),
+        [f"- {escape_markdown(text)}" for text in spots],
+        ["</details>"],
     ]
+    return "\n\n".join("\n".join(lines) for lines in blocks if lines) + "\n\n"
 
 
-def markdown(gate: Mapping[str, Any]) -> str:
-    """Format the decision, rules and series as Markdown for a CI job summary."""
-    lines = [f"## {escape_markdown(gate['gate'])}: {gate['answer']}", ""]
-    lines += [f"- {escape_markdown(reason)}" for reason in (*gate["reasons"], *blind_spots(gate))]
-    lines += ["", f"| {' | '.join(RULE_HEADING)} |", "|---" * len(RULE_HEADING) + "|"]
-    lines += [f"| {' | '.join(map(escape_markdown, rule))} |" for rule in rules(gate)]
-    lines += ["", f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
-    lines += [f"| {' | '.join(map(escape_markdown, row(series)))} |" for series in gate["series"]]
-    if footnotes := notes(gate):
-        lines.append("")
-        lines += [f"{escape_markdown(text)}  " for text in footnotes]  # two spaces make a line break
-    return "\n".join(lines) + "\n"
+def markdown_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> list[str]:
+    """Return the lines of a table. Only the body is escaped."""
+    lines = [f"| {' | '.join(heading)} |", "|---" * len(heading) + "|"]
+    return [*lines, *(f"| {' | '.join(map(escape_markdown, cells))} |" for cells in body)]
 
 
-def omissions(gate: Mapping[str, Any]) -> list[str]:
-    """Return the scenarios that a gate left out, the checks that did not apply, and the waivers."""
-    return [
-        *(clean(f"left out {one['scenario']}: {one['reason']}") for one in gate.get("left_out", ())),
-        *_by_scenarios(gate, "not_checked", "not checked", not_checked_lines),
-        *_by_scenarios(gate, "waivers", "waived", waiver_lines),
-    ]
+def series_table(gate: Mapping[str, Any]) -> list[tuple[str, ...]]:
+    """Return ``HEADING`` and a row for each series, without the columns that have no value."""
+    columns = zip(HEADING, *map(row, gate["series"]), strict=True)
+    return list(zip(*(column for column in columns if set(column[1:]) != {"–"}), strict=True))
 
 
-def _by_scenarios(
-    gate: Mapping[str, Any], key: str, label: str, describe: Callable[[list[Mapping[str, Any]]], list[str]]
-) -> Iterator[str]:
-    """Yield a line for the entries that the same scenarios share, and name those unless they are all."""
-    ran = {series["name"] for series in gate["series"] if series["held"] + series["violated"]}
-    entries: dict[str, list[Mapping[str, Any]]] = {}
-    for entry in gate.get(key, ()):
-        scope = "" if ran <= set(entry["scenarios"]) else f" in {names(sorted(entry['scenarios']), 3)}"
-        entries.setdefault(scope, []).append(entry)
-    for scope, own in entries.items():
-        yield clean(f"{label}{scope}: {'; '.join(describe(own))}")
-
-
-def blind_spots(gate: Mapping[str, Any], *, limit: int | None = None) -> list[str]:
-    """Return a gate's warnings: its omissions, uncounted incidents, then at most ``limit`` blind spots.
-
-    Scenarios with the same blind spot share a line. A last line names what was not analysed, if anything.
-    """
-    incidents = [
-        clean(f"warning: {text}{' (waived)' if incident.get('waived') else ''}")
-        for incident in gate.get("incidents", ())
-        if (text := f"{incident['trial']}: {incident['text']}") not in gate["reasons"]
-    ]
-    spot_lines = _blind_spot_lines(gate.get("blind_spots", ()))
-    warnings = omissions(gate) + _first_with_overflow(incidents, MAX_INCIDENTS, "more incident")
-    warnings += _first_with_overflow(spot_lines, limit or len(spot_lines), "more blind spot")
-    if not_analysed := gate.get("not_analysed"):
-        warnings.append(clean(f"blind spots were not analysed in {names(not_analysed, 3)}"))
-    return warnings
-
-
-def _blind_spot_lines(spots: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Return one line for each distinct blind spot, naming the scenarios that have it."""
-    scenarios_by_text: dict[str, list[str]] = {}
-    for scenario in dict.fromkeys(spot["scenario"] for spot in spots):
-        own_spots = (spot for spot in spots if spot["scenario"] == scenario)
-        for text in not_checked(own_spots):
-            scenarios_by_text.setdefault(text, []).append(clean(scenario))
-    return [f"not checked in {names(scenarios, 3)}: {text}" for text, scenarios in scenarios_by_text.items()]
-
-
-def _first_with_overflow(texts: list[str], limit: int, noun: str) -> list[str]:
-    """Return the first ``limit`` texts, and a line that counts the others."""
-    shown, omitted = texts[:limit], texts[limit:]
-    if omitted:
-        shown.append(f"… and {count(len(omitted), noun)} in gate.json")
-    return shown
+def blind_spots(gate: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return each scenario's blind spots with their remedies, under a label."""
+    spots = gate.get("blind_spots", ())
+    return {
+        f"not checked in {scenario}": not_checked(one for one in spots if one["scenario"] == scenario)
+        for scenario in dict.fromkeys(spot["scenario"] for spot in spots)
+    }
 
 
 def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str, str, str]]:
@@ -148,23 +81,6 @@ def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str
             shown = [*head, f"{omitted_count} more in gate.json", *tail]
         rows.append((clean(rule["rule"]), str(rule["status"]), clean("; ".join(shown))))
     return rows
-
-
-def headline(gate: Mapping[str, Any]) -> list[str]:
-    """Return the reasons to print directly under a gate's decision.
-
-    The table of rules follows them, so a reason that the table already shows as evidence is left out. For a
-    launch, the reasons are caveats, and all of them are returned.
-    """
-    if gate["answer"] == "launch":
-        return list(gate["reasons"])
-    in_rule_lines = {
-        text
-        for rule in gate.get("rules", ())
-        if rule["status"] != "not applicable"
-        for text in rule["evidence"]
-    }
-    return [reason for reason in gate["reasons"] if reason not in in_rule_lines]
 
 
 def row(series: Mapping[str, Any]) -> tuple[str, ...]:
@@ -182,7 +98,7 @@ def row(series: Mapping[str, Any]) -> tuple[str, ...]:
     return (
         clean(series["name"]),
         f"{series['held']} of {conclusive}",
-        f"{low:.0%}–{high:.0%}" if conclusive else "–",
+        f"{low:.0%}–{high:.0%}" if conclusive > 1 else "–",
         "unknown" if is_unknown else _format_recovery(slowest, "median_s", series.get("sampled_s")),
         _format_recovery(with_baseline, "before_s", series.get("sampled_s")),
     )
@@ -202,15 +118,6 @@ def _format_recovery(recovery: Mapping[str, Any] | None, key: str, sampled_s: fl
     # With exactly half of the trials late, the median need not exceed the deadline.
     is_over = key == "median_s" and recovery.get("within_s") and 2 * recovery["never"] > recovery["trials"]
     return f"over {recovery['within_s']:g} s" if is_over else "missed"
-
-
-def _format_series_line(row: Sequence[str], name_width: int) -> str:
-    """Align the cells of one series in the terminal's columns."""
-    name, held, pass_rate, recovered, baseline = row
-    return (
-        f"  {truncate(name, name_width):<{name_width}}  "
-        f"{held:>9}  {pass_rate:>9}  {recovered:>15}  {baseline:>8}"
-    ).rstrip()
 
 
 def notes(gate: Mapping[str, Any]) -> list[str]:

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from runner.reports import quantity_table
-from runner.reports.formatting import Paint, clean, count, truncate
-from runner.reports.gate import escape_markdown
+from runner.reports.formatting import Paint, clean, count
+from runner.reports.gate import escape_markdown, markdown_table
 from runner.reports.parameter_values import varied_factors
 from runner.reports.quantities import (
     Estimate,
@@ -19,6 +19,7 @@ from runner.reports.quantities import (
     recovery_notes,
     select,
 )
+from runner.reports.text_table import table_lines
 
 HEADING = ("trials", "held", "pass rate", "expectation", "recovered after", "missed")
 MAX_OCCURRENCES = 5
@@ -37,46 +38,15 @@ def render_text(
     """
     paint = paint or Paint()
     table = rows(summary)
-    time_width = max(len(row[4]) for row in [HEADING, *table])
-    label_width, held_width, name_width = _column_widths(table, width - time_width)
-
-    def format_row(row: Sequence[str]) -> str:
-        name, held, pass_rate, expectation, recovered, missed = row
-        return (
-            f"  {truncate(name, label_width):<{label_width}}  "
-            f"{held:>{held_width}}  {pass_rate:>9}  "
-            f"{truncate(expectation, name_width):<{name_width}}  {recovered:>{time_width}}  {missed:>6}"
-        ).rstrip()
-
-    lines = [paint(format_row(HEADING), "dim"), *map(format_row, table)] if table else []
+    lines = table_lines([HEADING, *table], width, paint, labels=(0, 3)) if table else []
     for title, body in quantity_tables(summary, quantities).items():
-        column_names = ("", *quantity_table.HEADING)  # the column of labels has no name
-        heading_line, *body_lines = _align([column_names, *body], width)
-        lines += ["", f"  {paint(title, 'bold')}", paint(heading_line, "dim"), *body_lines]
+        heading = ("", *quantity_table.HEADING)
+        lines += ["", f"  {paint(title, 'bold')}", *table_lines([heading, *body], width, paint)]
     footnotes = notes(summary, quantities=quantities)
     unread = _skipped_runs(summary["unread"])
     if table and (footnotes or unread):
         lines.append("")
     return "\n".join([*lines, *footnotes, *unread]) + "\n"
-
-
-def _column_widths(table: Sequence[Sequence[str]], width: int) -> tuple[int, int, int]:
-    """Return the widths of the group's label, the held count and the expectation's name in the main table.
-
-    ``width`` is that of the line without the times. The table's other columns have a fixed width.
-    """
-
-    def longest_cell(column: int) -> int:
-        return max(len(cells[column]) for cells in [HEADING, *table])
-
-    label_column, held_column, name_column = 0, 1, 3
-    held_width = max(8, longest_cell(held_column))
-    # The fixed columns and the gaps take about 27 characters. The group's label gets up to three fifths of
-    # the rest, and the expectation's name what remains, or up to 12 if that is more.
-    free_width = width - 27 - held_width
-    label_width = min(longest_cell(label_column), free_width * 3 // 5)
-    name_width = min(longest_cell(name_column), free_width, max(free_width - label_width, 12))
-    return label_width, held_width, name_width
 
 
 def _skipped_runs(unread: Sequence[Mapping[str, Any]]) -> list[str]:
@@ -88,33 +58,16 @@ def _skipped_runs(unread: Sequence[Mapping[str, Any]]) -> list[str]:
     return [*shown, f"… and {len(lines) - len(shown)} more; use --json to list all"]
 
 
-def _align(table: Sequence[Sequence[str]], width: int) -> list[str]:
-    """Align a label and figures in columns, shortening the label if the line would be too long."""
-    label_width, *figure_widths = (max(map(len, column)) for column in zip(*table, strict=True))
-    # The indentation and each gap take 2 characters. A label is never shortened below 12.
-    label_width = min(label_width, max(width - 2 - sum(size + 2 for size in figure_widths), 12))
-    return [
-        f"  {truncate(name, label_width):<{label_width}}  "
-        + "  ".join(map(str.rjust, figures, figure_widths))
-        for name, *figures in table
-    ]
-
-
 def markdown(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> str:
     """Format the tables and their notes as Markdown. Raises QuantityError."""
-    lines = _markdown_table(HEADING, rows(summary))
+    lines = markdown_table(HEADING, rows(summary))
     for title, body in quantity_tables(summary, quantities).items():
-        lines += ["", *_markdown_table((escape_markdown(title), *quantity_table.HEADING), body)]
+        lines += ["", *markdown_table((escape_markdown(title), *quantity_table.HEADING), body)]
     footnotes = notes(summary, quantities=quantities)
     footnotes += [f"skipped: {entry['path']}: {entry['why']}" for entry in summary["unread"]]
     if footnotes:
         lines += ["", *(f"- {escape_markdown(note)}" for note in footnotes)]
     return "\n".join(lines) + "\n"
-
-
-def _markdown_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> list[str]:
-    lines = [f"| {' | '.join(heading)} |", "|---" * len(heading) + "|"]
-    return [*lines, *(f"| {' | '.join(map(escape_markdown, row))} |" for row in body)]
 
 
 def quantity_tables(
@@ -172,7 +125,7 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
     for group in groups:
         conclusive = group["held"] + group["violated"]
         # ``holds`` is the confidence interval of the pass rate.
-        pass_rate = f"{group['holds']['low']:.0%}–{group['holds']['high']:.0%}" if conclusive else "–"
+        pass_rate = f"{group['holds']['low']:.0%}–{group['holds']['high']:.0%}" if conclusive > 1 else "–"
         inconclusive = f" +{group['inconclusive']}" if group["inconclusive"] else ""
         group_cells = (
             label(group, varied_names, alone=one_scenario),

@@ -21,7 +21,7 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
         parts.append(f"{format_lost(load)} lost")
     if load.get("doubled"):
         parts.append(f"{load['doubled']} duplicated")
-    if load.get("lost") is None:
+    if load.get("lost") is None and not load.get("is_register"):
         parts.append("lost writes unknown")
     if unfunded:
         parts.append(f"{unfunded} skipped during funding")
@@ -31,7 +31,7 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
 def format_lost(load: Mapping[str, Any]) -> str:
     """Format the number of a workload's lost writes."""
     if load.get("lost") is None:
-        return "unknown"
+        return "–" if load.get("is_register") else "unknown"
     return f"at least {load['lost']}" if load.get("lost_is_minimum") else str(load["lost"])
 
 

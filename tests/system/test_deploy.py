@@ -158,7 +158,7 @@ def test_a_restart_policy_does_not_hide_a_crash(docker, trial, tmp_path, fault):
     running = trial(write(tmp_path, {"services": services}, [{"at": "1s", **fault}], nodes=nodes))
     result = running.end(WITHIN_S)
     assert result.code == 1, result
-    assert "one-1 exited unexpectedly" in result.out
+    assert re.search(r"one-1( \(\w+\))?: exited unexpectedly", result.out)
     assert {row["program"] for row in running.events("programs")[0]["programs"]} == {GOOD, FAULTY}
 
 

@@ -15,6 +15,8 @@ from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.search_space import kind_of
 from runner.judge.state.occurrences import Event
 from runner.records.journal import JournalError, Reader
+from runner.reports.digest.run import stored_failures
+from runner.reports.digest.text import fenced, markdown_block
 from runner.reports.html.log_reading import NodeLogs, printable
 
 MAX_NODES = 5
@@ -118,20 +120,21 @@ def _summarize(journal: Iterable[Event]) -> _Summary:
 def upstream_report(finding: Counterexample) -> str:
     """Format a finding, with evidence from its trial's folder."""
     kinds = ", ".join(dict.fromkeys(map(kind_of, finding.timeline)))
+    failures = stored_failures(finding.run) if finding.run else []
     parts = [
         f"# {finding.symptom.title} (faults: {kinds})",
-        _fenced(finding.reason),
+        markdown_block(failures) if failures else fenced(finding.reason),
         f"The failure was {finding.status}." + (f" Note: {finding.limit}." if finding.limit else ""),
     ]
     if finding.file.name.startswith(RESOLVED):
         parts.append("**A later search, with changed inputs, no longer reproduced it.**")
-    if others := [reason for reason in finding.violations if reason != finding.reason]:
-        parts += ["## Other violations in the same run", _fenced("\n".join(others))]
+    if others := [reason for reason in finding.violations if reason != finding.reason and not failures]:
+        parts += ["## Other violations in the same run", fenced("\n".join(others))]
     command = f"seatrial run {finding.file.name}{' --allow-exec' if finding.needs_exec else ''}"
     reproduction = [
         "## Reproduction",
         f"Save this scenario as `{finding.file.name}` beside the files that it names, and run `{command}`.",
-        _fenced(finding.text, "yaml"),
+        fenced(finding.text, "yaml"),
     ]
     if run := finding.run:
         logs = NodeLogs(run / "logs")
@@ -149,7 +152,7 @@ def _versions(run: Path, summary: _Summary) -> list[str]:
         start_up = islice(_lines(run / "logs" / f"{node}.log"), START_UP_LINES)
         versions += [f"{node} logs: {line}" for line in islice(filter(_VERSION.search, start_up), 2)]
     hint = [] if versions else ["The nodes reported no version. Add it, if these names do not show it."]
-    return ["## Versions", _fenced("\n".join([*versions, *summary.programs])), *hint]
+    return ["## Versions", fenced("\n".join([*versions, *summary.programs])), *hint]
 
 
 def _log_sections(finding: Counterexample, run: Path, summary: _Summary, logs: NodeLogs) -> Iterator[str]:
@@ -166,14 +169,7 @@ def _log_sections(finding: Counterexample, run: Path, summary: _Summary, logs: N
         around = [line for _, line in dated[max(0, before - lines_before) : before + LINES_AROUND]]
         if around:
             yield f"## Log of `{node}` around {t - summary.zero:.1f} s"
-            yield _fenced("\n".join(around))
+            yield fenced("\n".join(around))
         if not {*errors.get(node, ())} <= {line[:MAX_LINE_CHARS] for line in around}:
             yield f"## Errors in the log of `{node}`"
-            yield _fenced("\n".join(errors[node]))
-
-
-def _fenced(text: str, language: str = "text") -> str:
-    """Return a Markdown code block whose fence is longer than any run of backticks in the text."""
-    longest_backtick_run = max(map(len, re.findall("`+", text)), default=0)
-    fence = "`" * max(3, longest_backtick_run + 1)
-    return f"{fence}{language}\n{text.rstrip()}\n{fence}"
+            yield fenced("\n".join(errors[node]))

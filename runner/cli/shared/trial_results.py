@@ -96,7 +96,7 @@ def _write_junit(file: Path, results: list[TrialResult], out: Path) -> None:
     ]
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(junit(verdicts, took_s=durations), encoding="utf-8")
+        file.write_text(junit(verdicts, took_s=durations, folders=folders), encoding="utf-8")
     except OSError as error:
         console.note(f"seatrial: {file} could not be written: {error.strerror}")
 
@@ -117,10 +117,10 @@ def _report(results: list[TrialResult], options: TrialOptions) -> None:
         rows = [(result.label, result.verdict, result.exit_code, result.message) for result in results]
         console.out(run_summary.runs_table(rows, paint=paint), end="")
         return
-    _report_single(results[0], paint, quiet=options.quiet)
+    _report_single(results[0], paint, quiet=options.quiet, verbose=options.verbose or options.blind_spots)
 
 
-def _report_single(result: TrialResult, paint: Paint, *, quiet: bool) -> None:
+def _report_single(result: TrialResult, paint: Paint, *, quiet: bool, verbose: bool) -> None:
     """Print one trial's summary (one line if ``quiet``), or the reason why it has no verdict."""
     from runner.reports import run_summary
 
@@ -130,14 +130,14 @@ def _report_single(result: TrialResult, paint: Paint, *, quiet: bool) -> None:
     if quiet:
         console.out(run_summary.one_line(result.verdict, str(result.directory), paint))
         return
-    width, height = console.size()
+    width, _ = console.size()
     console.out()
     console.out(
         run_summary.summary(
             result.verdict,
             directory=str(result.directory),
             width=width,
-            height=height,
+            verbose=verbose,
             paint=paint,
         ),
         end="",

@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from runner.reports import gate as gates
 from runner.reports import plot, quantity_table, trials_table
+from runner.reports.digest.gate import gate_digest
 from runner.reports.formatting import count, format_duration
 from runner.reports.html import FILE
 from runner.reports.html.dot_plot import dot_plots
@@ -23,8 +24,8 @@ _TONES = {"launch": "held", "do not launch": "violated", "cannot tell": "inconcl
 Times = dict[tuple[float, str], list[str]]
 
 
-def render_gate_report(gate: Mapping[str, Any]) -> str:
-    """Render a gate's report from the content of ``gate.json``."""
+def render_gate_report(gate: Mapping[str, Any], folder: Path | None = None) -> str:
+    """Render a gate's report from the content of ``gate.json``, and the trials in its ``folder``."""
     times_by_name: dict[str, Times] = {}
     for trial in gate["trials"]:
         # An inconclusive trial is plotted only if it left the network unhealthy (``left_unwell``).
@@ -34,15 +35,17 @@ def render_gate_report(gate: Mapping[str, Any]) -> str:
             times = times_by_name.setdefault(f"{trial['series']}: {name}", {})
             _add_recovery(times, recovery["recovery_s"], recovery["within_s"], f"trial {trial['number']}")
     rows, ticks = dot_plots(times_by_name)
+    heading, *series = gates.series_table(gate)
     return render_page(
         "many.html",
         name=gate["gate"],
         answer=gate["answer"],
         tone=_TONES[gate["answer"]],
-        reasons=[*gate["reasons"], *gates.blind_spots(gate)],
+        digest=gate_digest(gate, folder),
+        blind_spots=gates.blind_spots(gate),
         rules=gates.rules(gate),
-        heading=gates.HEADING,
-        groups=[gates.row(series) for series in gate["series"]],
+        heading=heading,
+        groups=series,
         notes=gates.notes(gate),
         spreads=rows,
         recovery_ticks=ticks,

@@ -23,7 +23,7 @@ PREFIX_CHARS = 20
 def parameters(scenario: Scenario) -> list[str]:
     """Return ``name=value`` for each parameter, spelt as in the tables of a sweep."""
     values = scenario.resolved.get(RESOLVED, {}).get("parameters") or {}
-    return [_shorten(f"{name}={format_scalar(value)}") for name, value in values.items()]
+    return [printable(f"{name}={format_scalar(value)}") for name, value in values.items()]
 
 
 def failed_conditions(reason: str, causes: Iterable[Cause]) -> tuple[str, list[str]]:

@@ -11,7 +11,7 @@ from __future__ import annotations
 import json
 import re
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, NamedTuple
@@ -25,9 +25,10 @@ READ_BYTES = 6 << 20
 """Shared by the logs of all nodes. The failing nodes share as much again."""
 MAX_LINES = 10_000
 MAX_KINDS = 60
+NEAR_S = 1.0
 INFO, WARNING, ERROR, CRASH = range(4)
 _LEVEL = re.compile(
-    r'level"?[:=] ?"?(\w)|^([DIWE])(?:\[|\d{4} )|\b(TRACE|DEBUG|DBG|INFO?|WARN(?:ING)?|WRN|ERR(?:OR)?)\b'
+    r'level"?[:=] ?"?(\w)|^([DIWE])(?:\[|\d{4} )|\b(TRACE|DEBUG?|DBG|INFO?|WARN(?:ING)?|WRN|ERR(?:OR?)?)\b'
     r"|\.\d{3} ([#*]) "
 )
 _PROBLEM = re.compile(r"\b(?:error|failed|corrupt\w*|exception)\b", re.IGNORECASE)
@@ -59,6 +60,15 @@ class Focus:
     nodes: frozenset[str] = frozenset()
     matches: frozenset[tuple[str, str]] = frozenset()
     """The (node, start of the line) pairs that violated an expectation."""
+
+    @classmethod
+    def at(cls, at_s: float, verdict: Mapping[str, Any], nodes: Iterable[str]) -> Focus:
+        """Return the focus on a failure of ``nodes`` in the run that has this verdict."""
+        intervals = [one for fault in verdict.get("faults", ()) for one in fault["intervals"]]
+        starts = [one["started_s"] for one in intervals if one.get("started_s") is not None]
+        ends = [one[key] for one in intervals for key in ("ended_s", "healed_s") if one.get(key) is not None]
+        healed_s = max((t for t in ends if t <= at_s), default=at_s)
+        return cls(at_s, min(min(starts, default=0.0), at_s), healed_s, frozenset(nodes))
 
 
 @dataclass
@@ -111,17 +121,53 @@ class _Kind:
         lines_of_failing_nodes = (line for line in candidates if line.node in self.focus.nodes)
         return self.match or next(lines_of_failing_nodes, self.lines[0])
 
-    def rank(self) -> tuple[float, ...]:
-        """Return a sort key that puts the most relevant kinds first.
+    @cached_property
+    def persists(self) -> bool:
+        """Whether its example's node still logged it near the violation, well after the last heal."""
+        since = min((self.focus.healed_s + self.focus.at_s) / 2, self.focus.at_s - NEAR_S)
+        own = (line.t for line in self.lines if line.node == self.example.node)
+        return any(since <= t <= self.focus.at_s + NEAR_S for t in own)
 
-        The order is: lines that violated an expectation, new kinds, crashes, a high score, an early time.
-        """
-        # The score is mainly the severity. An example from a failing node (``focus.nodes``) is worth one
-        # severity level, and being logged by failing nodes only is worth another half.
-        failing = self.example.node in self.focus.nodes
-        only_failing = all(line.node in self.focus.nodes for line in self.lines)
-        score = 2 * self.level + 2 * failing + only_failing
-        return self.match is None, not self.is_new, self.level != CRASH, -score, self.example.t
+    @property
+    def is_only_at_failing_nodes(self) -> bool:
+        return all(line.node in self.focus.nodes for line in self.lines)
+
+    def rank(self) -> tuple[float, ...]:
+        """Return a sort key that puts the most relevant kinds first."""
+        score = self.level + (self.example.node in self.focus.nodes)
+        return (
+            self.match is None,
+            not self.is_new,
+            self.level != CRASH,
+            -score,
+            not self.persists,
+            not self.is_only_at_failing_nodes,
+            self.example.t,
+        )
+
+
+def telling_lines(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> list[tuple[Line, int]]:
+    """Return the best new line up to the violation and, if that one ceased, the best problem that persisted.
+
+    Each comes with the number of such lines that were read at its node. A line that reports no problem
+    counts only if it sets the failing nodes apart from the others.
+    """
+    kinds = [
+        kind
+        for kind in _group_into_kinds(_read_lines(logs, names, zero, focus), focus)
+        if kind.is_new and _is_notable(kind) and kind.example.t <= focus.at_s + NEAR_S
+        if kind.level > INFO
+        or (kind.is_only_at_failing_nodes and kind.persists and len(focus.nodes) < len(names))
+    ]
+    kinds.sort(key=_Kind.rank)
+    persistent = [kind for kind in kinds if kind.persists and kind.level > INFO]
+    counts = {
+        kind.example._replace(text=compact(kind.example.text)): sum(
+            one.node == kind.example.node for one in kind.lines
+        )
+        for kind in (*kinds[:1], *persistent[:1])
+    }
+    return list(counts.items())
 
 
 def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> dict[str, Any]:

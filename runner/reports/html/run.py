@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any
@@ -14,6 +14,8 @@ from runner.judge.state.occurrences import Event
 from runner.records.cause import Cause
 from runner.records.migration.verdicts import upgrade
 from runner.reports import blind_spots
+from runner.reports.digest.log_quote import log_quotes
+from runner.reports.digest.run import run_digest
 from runner.reports.formatting import count, format_duration, format_names, format_recovered, format_timestamp
 from runner.reports.html.conditions import FaultSettings, failed_conditions, parameters
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
@@ -27,16 +29,14 @@ from runner.reports.html.violations import (
     Explainer,
     Violation,
     conflict_heights,
-    first_fault_s,
     subjects,
     violated_facts,
 )
 from runner.reports.html.workload_charts import COLUMNS, HEIGHT, workload_lanes, workload_row
 from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.propagation_summary import propagation_note, propagation_rows
+from runner.reports.run_details import coverage_text, evidence_cells, recovery_by_group
 from runner.reports.run_state import RunState
-from runner.reports.run_summary import coverage_text, evidence_cells, recovery_by_group
-from runner.reports.standard_checks import damage_headline
 from runner.scenario.model import Scenario
 
 MAX_GROUPS = 24
@@ -72,10 +72,7 @@ def render_run_report(
         "run.html",
         name=str((verdict.get("scenario") or {}).get("name", "")),
         verdict=verdict,
-        **_reasons(verdict, violations),
-        incidents=blind_spots.incident_lines(verdict),
-        damage=damage_headline(verdict),
-        incident_label=blind_spots.incident_label(verdict),
+        digest=run_digest(verdict, log_quotes(verdict, Path(folder))),
         blind_spots=blind_spots.sections(verdict),
         about=_metadata(scenario, journal, verdict, index.last_t),
         parameters=parameters(scenario),
@@ -114,25 +111,6 @@ def _violation_data(violation: Violation) -> dict[str, Any]:
     }
 
 
-def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dict[str, list[str]]:
-    """Decide where the report shows each of a verdict's reasons, so that none appears twice.
-
-    Without violations, all go into the header (``reasons``). With violations, the header keeps only the
-    reasons that are not the result of an expectation. A violation's result is shown in its own section, and
-    the remaining results, such as unknown ones, are listed below those sections (``other_results``).
-    """
-    explained = {f"{violation.name}: {violation.reason}" for violation in violations}
-    results = (
-        {f"{expectation['name']}: {expectation['reason']}" for expectation in verdict["expectations"]}
-        if violations
-        else set()
-    )
-    return {
-        "reasons": [reason for reason in verdict["reasons"] if reason not in results],
-        "other_results": [reason for reason in verdict["reasons"] if reason in results - explained],
-    }
-
-
 def _focus(
     verdict: Mapping[str, Any], violations: Sequence[Violation], timeline: Sequence[Mapping[str, Any]]
 ) -> Focus:
@@ -145,13 +123,8 @@ def _focus(
     faults = [row["at"] for row in timeline if row["is_fault"]]
     candidate_times = [*(violation.at_s for violation in violations), *unknown, *faults]
     at_s = candidate_times[0] if candidate_times else 0.0
-    return Focus(
-        at_s,
-        fault_s=min(first_fault_s(verdict), at_s),
-        healed_s=max((t for t in _fault_end_times(verdict) if t <= at_s), default=at_s),
-        nodes=frozenset(violations[0].nodes if violations else ()),
-        matches=frozenset(match for violation in violations for match in violation.matches),
-    )
+    focus = Focus.at(at_s, verdict, violations[0].nodes if violations else ())
+    return replace(focus, matches=frozenset(match for one in violations for match in one.matches))
 
 
 def _tables(verdict: Mapping[str, Any], index: JournalIndex, settings: FaultSettings) -> dict[str, Any]:

@@ -23,6 +23,7 @@ from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.service.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.records.seriousness import failure_rank
+from runner.reports.digest.violation import failing_nodes
 from runner.reports.formatting import format_names
 from runner.reports.html.log_reading import printable
 from runner.reports.html.register_anomalies import unordered_operations
@@ -148,10 +149,11 @@ class Explainer:
     def _explain(self, row: Mapping[str, Any], scale: Scale) -> Violation:
         """Build the violation for a row of the verdict, with the charts of its failed conditions first."""
         start, end = window(row, self.verdict.get("faults", ()), scale.start_s, scale.end_s)
+        failing = set(failing_nodes(row))
         nodes = {
             node: result["reason"]
             for node, result in (row.get("nodes") or {}).items()
-            if result["verdict"] == "violated"
+            if result["verdict"] == "violated" and node in failing
         }
         conditions = list(_conditions(self.scenario, row))
         causes = sorted(_causes(row), key=lambda cause: failure_rank([cause]))

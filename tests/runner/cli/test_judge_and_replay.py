@@ -43,7 +43,7 @@ def test_judge_derives_the_verdict_without_adding_files_to_the_run(call, recorde
     before = sorted(p.name for p in recorded.iterdir())
     done = call("judge", recorded)
     assert done.exit_code == 4
-    assert "pair: INCONCLUSIVE" in done.stdout
+    assert "INCONCLUSIVE  pair" in done.stdout
     assert json.loads(call("judge", recorded.name, "--json").stdout)["seed"] == 41
     assert sorted(p.name for p in recorded.iterdir()) == before, "the run directory is left as it is"
 

@@ -19,7 +19,7 @@ def test_run_prints_the_verdict_and_returns_its_exit_code(call, engine, verdict_
     engine.runs = [(verdict_name, code)]
     done = call("run", "good.yaml")
     assert done.exit_code == code
-    assert f"pair: {verdict_name.upper()}" in done.stdout
+    assert f"{verdict_name.upper()}  pair" in done.stdout
 
 
 def test_command_line_options_are_passed_to_the_engine(call, engine):
@@ -43,7 +43,7 @@ def test_progress_goes_to_standard_error_and_the_summary_to_standard_output(call
     done = call("run", "good.yaml")
     assert "steady state: the timeline begins" in done.stderr
     assert "steady state: the timeline begins" not in done.stdout
-    assert "run: runs/run-1" in done.stdout
+    assert "Report: runs/run-1/report.html" in done.stdout
 
 
 def test_json_output_contains_only_the_verdict(call, engine):

@@ -257,13 +257,13 @@ def test_blind_spots_are_not_analysed_if_the_verdict_is_not_held():
 
 
 def test_the_terminal_and_the_report_show_blind_spots(first, tmp_path):
-    text = " ".join(summary(first.to_json(), directory="run").split())
+    text = " ".join(summary(first.to_json(), directory="run", verbose=True).split())
     assert re.search(
-        r"a halt of \d+ s or more after split;.* not checked: a node crash \(add 'always: no_c", text
+        r"a halt of \d+ s or more after 'split'.* not checked: a node crash \(add 'always: no_c", text
     )
-    assert "a halt after crash (add '{after: crash, within: 8s, that: {progress: height}}')" in text
+    assert "a halt after 'crash' (add '{after: crash, within: 8s, that: {progress: height}}')" in text
     page = render_run_report(scenario(SAFETY), journal().events(), first.to_json(), str(tmp_path))
-    assert "<li>a halt after crash (add" in page
+    assert "<li>a halt after &#39;crash&#39; (add" in page
 
 
 @pytest.mark.parametrize(("defect", "kind"), [("crash", "crash"), ("fork", "conflict")])

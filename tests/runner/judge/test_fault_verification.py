@@ -617,7 +617,7 @@ def test_heal_is_reported_as_not_checked_if_the_fault_lasts_until_the_end_of_the
     assert (verdict.exit_code, verdict.faults[0].healed) == (0, None)
     assert "'split' verified until the end of the run (heal not checked)" in verdict.reasons[0]
     assert "healed" not in verdict.reasons[0]
-    text = summary(verdict.to_json(), directory="run")
+    text = summary(verdict.to_json(), directory="run", verbose=True)
     assert "  not checked" in text
     assert "stays" not in text
 

@@ -30,7 +30,7 @@ def test_stale_peer_entries_and_detection_times_appear_in_the_verdict_and_report
     assert times == {"n1": (4, None), "n3": (None, 10)}
     assert found["not_compared"] == ["n4"]
     assert Verdict.from_json(verdict).to_json() == verdict
-    assert "1 of 2 lost peers noticed, slowest n1" in summary(verdict, directory="r", width=200)
+    assert "1 of 2 lost peers noticed, slowest n1" in summary(verdict, directory="r", verbose=True, width=200)
     assert "<td>reconnected</td>" in render_run_report(scenario(), partitioned(), verdict, "r")
 
 
@@ -38,7 +38,7 @@ def test_peer_lists_are_not_compared_if_the_overlay_was_not_observed():
     events = [event | {"graph": None} if "graph" in event else event for event in partitioned()]
     verdict = judge(scenario(), events).to_json()
     assert not verdict["reported_peers"]["mesh"]["without_traffic"]
-    assert "not compared" in summary(verdict, directory="r")
+    assert "not compared" in summary(verdict, directory="r", verbose=True)
 
 
 def test_peer_loss_counts_as_detected_if_the_peer_list_drops_the_killed_node_by_the_next_sample():

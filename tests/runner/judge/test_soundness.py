@@ -272,12 +272,14 @@ def test_recovery_figures_name_the_nodes_that_did_not_recover():
         None,
         ["n3"],
     )
-    assert "recovery: faulted nodes n3 not recovered" in summary(verdict.to_json(), directory="run")
+    assert "recovery: faulted nodes n3 not recovered" in summary(
+        verdict.to_json(), directory="run", verbose=True
+    )
 
 
 def test_summary_says_not_seen_to_recover_for_a_node_whose_recovery_is_unknown():
     verdict = judge(scenario(after("ok")), split(lambda t, n: {} if n == "n3" else {"ok": True}).events())
-    assert "n3 not seen to recover" in summary(verdict.to_json(), directory="run")
+    assert "n3 not seen to recover" in summary(verdict.to_json(), directory="run", verbose=True)
 
 
 def test_result_is_unknown_if_one_target_has_no_sample_in_the_window():
@@ -297,9 +299,9 @@ def test_verdict_stores_and_prints_its_coverage_and_suggested_fixes():
     expectation = scenario(expect("always", "connected"), expect("always", "synced", name="synced"))
     stored = judge(expectation, silent(12, 18).events()).to_json()
     assert Verdict.from_json(stored).to_json() == stored
-    text = summary(stored, directory="run")
+    text = summary(stored, directory="run", verbose=True)
     assert "4 of 4 nodes; 71 of 71 samples" in text
-    assert "to fix: check the node's log" in text
+    assert "to fix    check the node's log" in text
 
 
 def test_forbidden_log_line_before_the_steady_state_only_adds_a_caveat():

@@ -74,7 +74,7 @@ def test_the_end_of_a_stop_decides_its_outcome_and_the_verdict(ending, outcome):
     assert verdict.verdict == VERDICTS.get(outcome, "inconclusive")
     assert ("forced_stop" in verdict.gaps) == (outcome == "forced")
     assert Verdict.from_json(verdict.to_json()).stops[0].outcome == outcome
-    assert f"1 {outcome}" in summary(verdict.to_json(), directory="run")
+    assert f"1 {outcome}" in summary(verdict.to_json(), directory="run", verbose=True)
 
 
 @pytest.mark.parametrize("at", [10.9, 12.0])
@@ -247,7 +247,7 @@ def test_the_summary_gives_the_uncertainty_of_the_slowest_recovery():
     ).to_json()
     for row, bounds in zip(verdict["expectations"], ([3.4, 4.2], [0.0, 3.0]), strict=True):
         row["recovery_range_s"] = bounds
-    assert "(±0.8 s)" in summary(verdict, directory="run")
+    assert "(±0.8 s)" in summary(verdict, directory="run", verbose=True)
 
 
 @pytest.mark.parametrize(("code", "verdict"), [(0, "held"), (139, "violated")])

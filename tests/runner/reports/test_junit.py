@@ -59,7 +59,7 @@ def test_untrusted_text_is_escaped_and_illegal_xml_characters_are_removed(violat
     check_shape(root)
     failure = next(root.iter("failure"))
     assert failure.get("message") == '</failure><x a="1">&"'
-    assert "n4: violated: no connection" in failure.text
+    assert "n4: no connection" in failure.text
 
 
 @pytest.mark.parametrize(("verdict", "code"), [("inconclusive", 3), ("held", 4), ("held", 5)])

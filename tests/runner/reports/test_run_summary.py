@@ -1,4 +1,4 @@
-"""The final summary fits one screen, lists failures first and has no control characters."""
+"""The final summary is short, lists failures first and has no control characters."""
 
 import copy
 
@@ -13,7 +13,7 @@ def lines_of(verdict, **options):
 
 
 def test_held_summary_matches_the_snapshot(held, snapshot):
-    assert "\n".join(lines_of(held)) == snapshot
+    assert "\n".join(lines_of(held, verbose=True)) == snapshot
 
 
 def test_violated_summary_matches_the_snapshot(violated, snapshot):
@@ -32,21 +32,24 @@ def many(verdict, expectations, faults):
 @pytest.mark.parametrize(("expectations", "faults"), [(5, 3), (12, 3), (40, 2), (3, 40), (60, 60)])
 def test_summary_fits_one_screen_and_always_shows_violations(held, expectations, faults):
     lines = lines_of(many(held, expectations, faults))
-    assert len(lines) <= 23
+    assert len(lines) <= 20
     assert max(map(len, lines)) <= 80
-    assert any(f"e{expectations - 1} " in line and "violated" in line for line in lines)
-    shown = sum(line.lstrip().startswith("e") and "held" in line for line in lines)
-    if shown < expectations - 1:
-        assert any(f"{expectations - 1 - shown} more" in line for line in lines)
+    assert lines[1].split() == ["FAIL", f"e{expectations - 1}"]
+    assert any(f"{expectations - 1} other checks" in line for line in lines)
 
 
-def test_long_names_fit_a_narrow_terminal_and_the_run_path_stays_whole(held):
-    held["scenario"]["name"] = "x" * 200
-    held["expectations"][0]["name"] = "y" * 200
-    held["reasons"] = ["z" * 500]
-    *lines, path = lines_of(held, width=60)
-    assert max(map(len, lines)) <= 60
-    assert path.endswith(" runs/20261124-100000-halves"), "the path is not truncated, so it can be copied"
+def test_names_and_figures_stay_whole_in_a_narrow_terminal(held):
+    names = held["scenario"]["name"], held["expectations"][0]["name"], held["faults"][0]["name"] = (
+        "x" * 70,
+        "y" * 70,
+        "z" * 70,
+    )
+    held["workload"] = {"payments": {**LOAD, "doubled": 109}}
+    lines = lines_of(held, width=60, verbose=True)
+    text = " ".join(" ".join(lines).split())
+    assert all(part in text for part in (*names, "109 duplicated"))
+    assert "…" not in text
+    assert all(len(line) <= 60 for line in lines if not any(name in line for name in names))
 
 
 def test_control_characters_do_not_reach_the_terminal(violated):
@@ -68,7 +71,7 @@ def test_summary_notes_a_run_without_expectations(held):
 def test_permanent_and_unverified_faults_are_labelled(held):
     held["faults"][0].update(permanent=True, healed=None)
     held["faults"][1].update(effective=None, healed=None, reason="no heartbeat crossed the cut")
-    text = "\n".join(lines_of(held))
+    text = "\n".join(lines_of(held, verbose=True))
     assert "stays" in text
     assert "not verified" in text
     assert "no heartbeat crossed the cut" in text
@@ -86,15 +89,14 @@ def test_fault_that_never_began_is_not_labelled_as_unverified(held):
     held["faults"][1].update(
         effective=None, healed=None, intervals=[], reason="the run ended before it began"
     )
-    line = next(x for x in lines_of(held) if x.lstrip().startswith(held["faults"][1]["name"]))
+    line = next(x for x in lines_of(held, verbose=True) if x.lstrip().startswith(held["faults"][1]["name"]))
     assert "never began" in line
     assert "not verified" not in line
 
 
 def test_long_run_directory_is_not_truncated(held):
     lines = summary(many(held, 60, 60), directory="x" * 90).splitlines()
-    assert lines[-1].endswith("judge (or replay) " + "x" * 90)
-    assert len(lines) + 1 <= 23, "the terminal breaks the last one"
+    assert lines[-1].endswith("seatrial replay " + "x" * 90)
 
 
 def test_one_line_summary_shows_the_verdict_with_recovery_time_or_reason(held, violated):
@@ -128,14 +130,14 @@ def test_slowest_recovery_time_is_taken_only_from_recovery_expectations(held):
 
 def test_activity_is_listed_with_a_dash_in_the_targets_column(held):
     held["faults"][0].update(name="drain", kind="activity", targets=[])
-    (line,) = [line for line in summary(held, directory="r").splitlines() if "drain" in line]
+    (line,) = [line for line in summary(held, directory="r", verbose=True).splitlines() if "drain (" in line]
     assert line.split()[:3] == ["drain", "(activity)", "–"]
 
 
 @pytest.mark.parametrize(("healed", "expected"), [(True, "failed"), (None, "unfinished")])
 def test_failed_or_unfinished_activity_is_not_shown_as_active_or_healed(held, healed, expected):
     held["faults"][0].update(name="drain", kind="activity", targets=[], effective=None, healed=healed)
-    (line,) = [line for line in summary(held, directory="r").splitlines() if "drain (" in line]
+    (line,) = [line for line in summary(held, directory="r", verbose=True).splitlines() if "drain (" in line]
     assert line.split()[2:-2] == ["–", *expected.split(), "–"]
 
 
@@ -148,7 +150,7 @@ LOAD = {
 
 def test_summary_shows_workload_counts_outages_and_latency(held):
     held["workload"] = {"payments": LOAD}
-    text = "\n".join(lines_of(held, width=180))
+    text = "\n".join(lines_of(held, width=180, verbose=True))
     assert "payments: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, 3 lost\n" in text
     assert (
         "outage of all nodes for 3.0 s from +10.0 s; outage of n4 for 8.0 s from +22.0 s; "
@@ -156,9 +158,8 @@ def test_summary_shows_workload_counts_outages_and_latency(held):
     )
 
 
-def test_long_workload_list_is_truncated_to_fit_one_screen(held):
-    held["workload"] = {f"load{i}": {**LOAD, "lost": None, "outage": None} for i in range(5)}
-    text = "\n".join(lines_of(held))
-    assert "load1: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, lost" in text
-    assert "… and 3 more workloads" in text
-    assert len(text.splitlines()) <= 23
+def test_a_register_workload_has_no_lost_writes_to_count(held):
+    held["workload"] = {"keys": {**LOAD, "lost": None}}
+    assert "lost writes unknown" in "\n".join(lines_of(held, width=180))
+    held["workload"]["keys"]["is_register"] = True
+    assert "lost" not in "\n".join(lines_of(held, verbose=True))

@@ -46,7 +46,7 @@ def test_hashes_with_a_common_prefix_are_shown_where_they_differ(predicate):
 
     journal = Journal(World(names(3), facts=facts), until=30.0)
     _, data, terminal = report(journal, expect("always", {predicate: "finalized"}))
-    assert "n1, n3 have 00000000…0000ef12…; n2 has 00000000…0000abcd…" in terminal
+    assert "n1 n3 00000000…0000ef12 n2 00000000…0000abcd" in terminal
     (violation,) = data["violations"]
     at = data["times"].index(violation["at"])
     assert value(data, violation["charts"][0]["track"], "n2", at).endswith("abcd0020")
@@ -127,7 +127,7 @@ def test_a_report_opens_on_the_most_serious_failure_and_gives_the_duration_of_th
     fork = expect("always", "no_crash", {"no_conflict": "finalized"}, name="fork")
     page, data, terminal = report(journal, slow, crash, fork)
     assert [one["charts"][0]["track"] for one in data["violations"]] == ["hash:finalized", "state", "height"]
-    assert terminal.index("- fork:") < terminal.index("- crash:") < terminal.index("- slow:")
+    assert terminal.index("FAIL fork") < terminal.index("FAIL crash") < terminal.index("FAIL slow")
     assert "warning:" not in (terminal + page).lower()
     assert f"<dt>duration</dt><dd>{format_duration(max(e['t'] for e in journal.events()))}<" in page
 

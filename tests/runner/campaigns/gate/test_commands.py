@@ -61,7 +61,10 @@ def test_gate_fails_if_a_release_is_slower_than_the_baseline_and_fails_again_whe
     for _ in range(2):
         assert user("gate", "g.yaml", "--baseline", "last", trials=["slow"]) == 1
     for text in (user.output, *((user.folder / name).read_text() for name in ("summary.md", "report.html"))):
-        assert all(part in text for part in (f"{first.name},", "Mann–Whitney", "+400%", "p = 0.002"))
+        assert all(
+            part in " ".join(text.split())
+            for part in (f"{first.name},", "Mann–Whitney", "+400%", "p = 0.002")
+        )
     shutil.rmtree(first)
     assert user("gate", user.folder, "--baseline", "last") == 1
     assert user("gate", user.folder, "--baseline", user.folder) == 2
@@ -213,8 +216,7 @@ def test_report_of_a_passed_gate_states_what_was_not_tested(user, old, new, text
     put(user.project.path / "g.yaml", old, new)
     assert (user("check", "g.yaml"), text in user.output) == (0, True)
     assert user("gate", "g.yaml") == 0
-    for part in user.output.split("\n\n")[:2]:  # the headline and the rules
-        assert text in " ".join(part.split())
+    assert text in " ".join(user.output.split("\n\n")[0].split())
     assert all(text in (user.folder / name).read_text() for name in ("summary.md", "report.html"))
 
 

@@ -83,14 +83,15 @@ def test_report_of_a_passed_gate_lists_blind_spots_and_incidents():
     definition = gate("a", "b", "c")
     stored = gates.to_json(definition, decide(definition, found), found, is_over=True)
     assert render_text(stored, directory="d").splitlines()[:5] == [
-        "test: LAUNCH",
-        "  - 3 of 3 trials held",
-        "  warning: b 1: n1 crashed at 3.0 s",
-        "  not checked in a, b: a halt after crash (add 'progress')",
-        "  blind spots were not analysed in c",
+        "LAUNCH  test (3 of 3 trials held)",
+        "  ok    rules passed: inconclusive, held, inputs, records",
+        "  !!    warning: b 1: n1 crashed at 3.0 s",
+        "  --    not checked in every scenario and step: a halt",
+        "  --    blind spots were not analysed in c",
     ]
-    for text in (markdown(stored), render_gate_report(stored)):
-        assert "not checked in a, b: a halt after crash" in text
+    for text in (markdown(stored), render_gate_report(stored).replace("&#39;", "'")):
+        assert "a halt after 'crash' (add 'progress')" in text.partition("<details")[2]
+        assert "%–" not in text, "one trial has no confidence interval"
 
 
 def test_covers_rule_in_a_gate_file_accepts_only_known_defects(tmp_path):

@@ -1,0 +1,162 @@
+"""The digest of a gate, from the content of ``gate.json`` and the verdicts of its failed trials."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from faults.name_lists import abbreviate
+from runner.records.log_templates import log_template
+from runner.records.verdict_file import read_verdict
+from runner.reports.blind_spots import NOUNS
+from runner.reports.digest import omissions
+from runner.reports.digest.log_quote import log_quotes
+from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
+from runner.reports.digest.run import run_digest
+from runner.reports.digest.violation import causes_of, distinct_violations
+from runner.reports.digest.wording import joined
+from runner.reports.formatting import count
+from runner.reports.html import FILE
+
+MAX_STATEMENTS = 4
+_FAILURES = (Mark.FAILED, Mark.UNKNOWN)
+
+
+def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
+    """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
+    failures, rules = list(_failures(gate, folder)), list(_rules(gate))
+    items = [*rules, *failures] if gate["answer"] == "launch" else [*failures, *rules]
+    trials = gate["trials"]
+    about = f"{sum(not _has_failed(one) for one in trials)} of {count(len(trials), 'trial')} held"
+    about += "".join(f", {name}={value}" for name, value in gate.get("parameters", {}).items())
+    incidents = [
+        one
+        for one in gate.get("incidents", ())
+        if one.get("log_line") or f"{one['trial']}: {one['text']}" not in gate["reasons"]
+    ]
+    items += [*omissions.incident_items(incidents), *_omitted(gate)]
+    return Digest(gate["answer"], gate["gate"], about, items)
+
+
+def trial_name(trial: Record) -> str:
+    """Return a trial's series and number, as the rules name it."""
+    return f"{trial['series']} {'undisturbed ' if trial['undisturbed'] else ''}{trial['number']}"
+
+
+def trial_items(trial: Record, folder: Path | None) -> list[Item]:
+    """Return what made a trial fail or stay inconclusive."""
+    if verdict := _stored_verdict(trial, folder):
+        items = run_digest(verdict, log_quotes(verdict, _run_folder(trial, folder))).items
+        is_violated = trial["verdict"] == "violated"
+        return [
+            one for one in items if one.mark in ((Mark.FAILED, Mark.WARNING) if is_violated else _FAILURES)
+        ]
+    mark = Mark.FAILED if trial["verdict"] == "violated" or trial["left_unwell"] else Mark.UNKNOWN
+    reasons = ["it left the network unhealthy"] if trial["verdict"] == "held" else trial["reasons"]
+    return [Item(mark, reason) for reason in reasons[:MAX_STATEMENTS]]
+
+
+def _run_folder(trial: Record, folder: Path | None) -> Path | None:
+    return folder / "trials" / trial["run"] if folder and trial["run"] else None
+
+
+def _stored_verdict(trial: Record, folder: Path | None) -> Record | None:
+    """Return a trial's own verdict, unless the gate has judged the trial otherwise."""
+    run = _run_folder(trial, folder)
+    verdict = (read_verdict(run) if run else None) or {}
+    is_same = verdict.get("verdict") == trial["verdict"] != "held"
+    return verdict if is_same and verdict.get("reasons", [])[:1] == list(trial["reasons"][:1]) else None
+
+
+def _has_failed(trial: Record) -> bool:
+    return bool(trial["verdict"] != "held" or trial["left_unwell"])
+
+
+def _failures(gate: Record, folder: Path | None) -> Iterator[Item]:
+    left_out = {one["scenario"] for one in gate.get("left_out", ())}
+    failed = [one for one in gate["trials"] if _has_failed(one) and one["series"] not in left_out]
+    failed += [one for one in gate.get("interrupted", ()) if one["verdict"] == "violated"]
+    alike: dict[Hashable, list[Record]] = {}
+    for trial in sorted(failed, key=lambda trial: trial["verdict"] == "inconclusive"):
+        alike.setdefault(_symptom(trial, folder), []).append(trial)
+    for first, *others in alike.values():
+        status = " (tolerated)" if gate["answer"] == "launch" else ""
+        status = " (inconclusive)" if first["verdict"] == "inconclusive" else status
+        items = [
+            replace(one, text=f"{trial_name(first)}{status}: {one.text}")
+            for one in trial_items(first, folder)
+        ]
+        yield from items[:-1]
+        same = [Detail("same in", [abbreviate([*map(trial_name, others)], 6)])] if others else []
+        run = _run_folder(first, folder)
+        report = f"trials/{run.name}/{FILE}" if run and run.is_dir() else ""
+        yield from (replace(last, details=[*last.details, *same], report=report) for last in items[-1:])
+
+
+def _symptom(trial: Record, folder: Path | None) -> Hashable:
+    """Return what trials with the same failure have in common."""
+    groups = distinct_violations(_stored_verdict(trial, folder) or {})
+    causes = [cause for rows in groups for cause in causes_of(rows[0])[:1]]
+    if causes and len(causes) == len(groups):
+        return frozenset((one.expression, one.kind, log_template(one.output)) for one in causes)
+    return trial["verdict"], *map(log_template, trial["reasons"][:MAX_STATEMENTS])
+
+
+def _rules(gate: Record) -> Iterator[Item]:
+    """Yield the rules behind the decision with their evidence, the other reasons, and the other rules."""
+    rules, reasons = gate.get("rules", ()), list(gate["reasons"])
+    mark, status = (
+        (Mark.FAILED, "failed") if gate["answer"] == "do not launch" else (Mark.UNKNOWN, "not evaluated")
+    )
+    decisive = [rule for rule in rules if rule["status"] == status]
+    shown = [trial_name(one) for one in gate["trials"] if one["verdict"] == "violated"]
+    for rule in decisive:
+        reasons = [reason for reason in reasons if reason not in rule["evidence"]]
+        # Evidence that begins with the name of a violated trial repeats what that trial's items show.
+        repeated = {text: name for text in rule["evidence"] for name in shown if text.startswith(f"{name}: ")}
+        evidence = [text for text in rule["evidence"] if text not in repeated]
+        evidence += [f"see {abbreviate([*dict.fromkeys(repeated.values())], 6)}"] if repeated else []
+        yield Item(mark, f"rule '{rule['rule']}' {status}: {_first(evidence)}")
+    if gate["answer"] != "launch":
+        yield from (Item(mark, reason) for reason in reasons)
+    if passed := [rule["rule"] for rule in rules if rule["status"] == "passed"]:
+        yield Item(Mark.PASSED, f"rules passed: {', '.join(passed)}")
+    if gate["answer"] == "launch":  # the first reason repeats the headline
+        yield from (Item(Mark.SKIPPED, reason) for reason in reasons[0 if gate.get("ended_by") else 1 :])
+    if unsettled := [
+        one["rule"] for one in rules if one["status"] == "not evaluated" and one not in decisive
+    ]:
+        yield Item(Mark.SKIPPED, f"rules not evaluated: {', '.join(unsettled)}")
+
+
+def _first(statements: Sequence[str]) -> str:
+    more = len(statements) - MAX_STATEMENTS
+    return "; ".join(
+        statements if more <= 1 else [*statements[:MAX_STATEMENTS], f"{more} more in the report"]
+    )
+
+
+def _omitted(gate: Record) -> Iterator[Item]:
+    for one in gate.get("left_out", ()):
+        yield Item(Mark.SKIPPED, f"left out {one['scenario']}: {one['reason']}")
+    yield from _by_scenarios(gate, gate.get("not_checked", ()), omissions.not_checked_items)
+    yield from _by_scenarios(gate, gate.get("waivers", ()), omissions.waiver_items)
+    if spots := gate.get("blind_spots"):
+        defects = joined(NOUNS.get(one["defect"], one["defect"]) for one in spots)
+        yield Item(Mark.SKIPPED, f"not checked in every scenario and step: {defects}")
+    if not_analysed := gate.get("not_analysed"):
+        yield Item(Mark.SKIPPED, f"blind spots were not analysed in {abbreviate(not_analysed, 3)}")
+
+
+def _by_scenarios(
+    gate: Record, entries: Iterable[Record], describe: Callable[[list[Record], str], Iterator[Item]]
+) -> Iterator[Item]:
+    """Describe the entries that the same scenarios share, and name those unless they are all."""
+    ran = {series["name"] for series in gate["series"] if series["held"] + series["violated"]}
+    by_scope: dict[str, list[Record]] = {}
+    for entry in entries:
+        scope = "" if ran <= set(entry["scenarios"]) else f" in {abbreviate(sorted(entry['scenarios']), 3)}"
+        by_scope.setdefault(scope, []).append(entry)
+    for scope, own in by_scope.items():
+        yield from describe(own, scope)

@@ -1,0 +1,86 @@
+"""The items for what was waived or not checked, and for damage that no check refused."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from runner.records.blind_spots import ALWAYS, Incident
+from runner.reports.blind_spots import NOUNS
+from runner.reports.digest.model import Detail, Item, Mark, Record
+from runner.reports.digest.wording import SUBJECTS, joined
+from runner.reports.formatting import count
+
+MAX_INCIDENTS = 3
+_DAMAGE = {
+    "crash": "a crash",
+    "conflict": "conflicting finality",
+    "rollback": "a rollback",
+    "lost_write": "a lost write",
+    "duplicate_write": "a duplicate write",
+    "stale_read": "a stale read",
+    "not_linearizable": "a history that is not linearizable",
+    "unrecovered": "a network that had not recovered",
+}
+_ON_REQUESTS = {"serves", "nothing_lost", "nothing_twice", "no_stale_read"}
+
+
+def damage_headline(verdict: Record) -> str:
+    """Name the damage that a held run recorded; empty if there is none."""
+    incidents = (
+        Incident(one["kind"], one["at_s"], (), "", waived=one.get("waived", False))
+        for one in verdict.get("incidents", ())
+    )
+    nouns = dict.fromkeys(_DAMAGE.get(one.kind, one.kind) for one in incidents if one.is_damage)
+    if verdict.get("verdict") != "held" or not nouns:
+        return ""
+    return f"with unchecked damage: {', '.join(nouns)}; 'seatrial: 2' would refuse this run"
+
+
+def incident_items(incidents: Sequence[Record], label: str = "warning") -> Iterator[Item]:
+    """Describe the first incidents, and count the others."""
+    quoted = {""}
+    for one in incidents[:MAX_INCIDENTS]:
+        line, trial = one.get("log_line", ""), f"{one['trial']}: " if "trial" in one else ""
+        text = f"{label}: {trial}{one['text']}{' (waived)' if one.get('waived') else ''}"
+        yield Item(Mark.WARNING, text, [] if line in quoted else [Detail("log", [line])])
+        quoted.add(line)
+    if rest := incidents[MAX_INCIDENTS:]:
+        kinds = joined(_DAMAGE.get(one["kind"], "a container failure") for one in rest)
+        yield Item(Mark.WARNING, f"{count(len(rest), 'more incident')}, such as {kinds}")
+
+
+def left_out(verdict: Record) -> list[Item]:
+    """Describe the standard checks that a run could not apply, and those that were waived."""
+    return [*not_checked_items(verdict.get("not_checked", ())), *waiver_items(verdict.get("waivers", ()))]
+
+
+def not_checked_items(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:
+    """Describe the standard checks that did not apply, with one item for each reason."""
+    by_reason: dict[str, list[str]] = {}
+    for entry in entries:
+        by_reason.setdefault(entry["reason"], []).append(entry["check"])
+    for reason, checks in by_reason.items():
+        subjects = joined(SUBJECTS.get(check, check) for check in checks)
+        subjects = "reads and writes" if set(checks) == _ON_REQUESTS else subjects
+        yield Item(Mark.SKIPPED, f"{subjects} not checked{scope}: {reason}")
+
+
+def waiver_items(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:
+    """Describe waivers, with one item for those that differ only in their checks."""
+    by_rest: dict[str, list[str]] = {}
+    for entry in entries:
+        limits = (("nodes", "at"), ("steps", "for"))
+        where = "".join(f" {word} {', '.join(entry[key])}" for key, word in limits if entry[key])
+        check = f"{entry['check']} of {entry['fact']}" if entry["fact"] else entry["check"]
+        by_rest.setdefault(f"{where}{scope} by {entry['source']}: {entry['reason']}", []).append(check)
+    for rest, checks in by_rest.items():
+        yield Item(Mark.SKIPPED, f"{joined(checks)} waived{rest}")
+
+
+def blind_spot_items(spots: Sequence[Record]) -> Iterator[Item]:
+    """Name the defects that would have passed. Their periods and remedies are among the details."""
+    whole = [one["defect"] for one in spots if one["period"] == ALWAYS and not one.get("nodes")]
+    partial = [one["defect"] for one in spots if one["defect"] not in whole]
+    for label, defects in (("not checked", whole), ("checked only in part", partial)):
+        if defects:
+            yield Item(Mark.SKIPPED, f"{label}: {joined(NOUNS.get(one, one) for one in defects)}")
