@@ -20,6 +20,8 @@ from faults.agent.workload.keys import Key, stream_prefix
 from faults.agent.workload.outcomes import ACKED, REFUSED, TWICE, UNKNOWN, UNSENT, WRONG, Outcome
 from faults.agent.workload.transports import Transport
 
+OPTIONAL_S = 120.0
+"""The further time for optional keys. Most are absent, which many stores are slow to establish."""
 _FINAL_ROUND_S = 1.0
 """The last round may take this long, or as long as the wait before it."""
 _GIVE_UP_S = 5.0
@@ -99,6 +101,8 @@ class KeyReadBack:
         if is_complete and self._optional and not self._only_optional_left:
             self._only_optional_left = self._is_final_round = True
             self._remaining, self._last_response_at = _keys(self._optional), now
+            self._deadline_timer.cancel()
+            self._deadline_timer = self._loop.at(self._hard_deadline + OPTIONAL_S, lambda: self._finish(True))
             self.advance()
         elif is_complete:
             self._finish(True)

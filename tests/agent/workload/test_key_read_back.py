@@ -42,7 +42,7 @@ def read_back(monkeypatch):
         )
         reader.transport = SimpleNamespace(ask=ask, close=lambda: None)
         reader.advance()
-        loop.advance(3 * WITHIN_S)
+        loop.advance(3 * WITHIN_S + key_read_back.OPTIONAL_S)
         return seen
 
     return run
@@ -77,9 +77,9 @@ def test_optional_keys_that_keep_failing_are_unconfirmed_and_leave_the_read_back
 
 
 def test_optional_keys_are_unconfirmed_if_time_runs_out(read_back):
-    seen = read_back(lambda number, t: ACKED if number < 2 else REFUSED, stop=1000, latency_s=4.5)
-    assert (seen.result, seen.took_s) == (True, 2 * WITHIN_S)
-    assert (seen.event["missing"], seen.event["unconfirmed"]) == ({"0": "2-193"}, {"0": "194-999"})
+    seen = read_back(lambda number, t: ACKED if number < 2 else REFUSED, stop=1000, latency_s=4.6)
+    assert (seen.result, seen.took_s) == (True, 2 * WITHIN_S + key_read_back.OPTIONAL_S)
+    assert (seen.event["missing"], seen.event["unconfirmed"]) == ({"0": "2-609"}, {"0": "610-999"})
 
 
 def test_failed_lookup_of_an_acknowledged_key_leaves_the_read_back_incomplete(read_back):
