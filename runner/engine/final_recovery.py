@@ -25,6 +25,12 @@ class FinalRecovery:
         self._next_check_at = 0.0
         self._is_decided = False
 
+    def settled_for_s(self, now: float) -> float:
+        """Return for how long the last recovery has been met or missed; negative while it has no result."""
+        if not self.is_decided(now):
+            return -inf
+        return inf if self._settled_at == inf else now - self._settled_at
+
     def is_decided(self, now: float) -> bool:
         """Return whether watching for longer cannot give the last recovery a result. Format 1 has none."""
         status, history = self._watch.standard_recovery(now), self._watch.history

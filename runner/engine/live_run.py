@@ -519,12 +519,13 @@ class LiveRun:
             self.process_events(0)  # decide on the latest observations
             if self.is_abandoned:
                 return
-            stall_extension_s = self._extension.seconds(self.clock.now())
-            overdue_s -= stall_extension_s
+            overdue_s = min(overdue_s, self._final_recovery.settled_for_s(self.clock.now()))
+        if overdue_s >= 0:
+            overdue_s -= self._extension.seconds(self.clock.now())
         awaits_starting_nodes = 0 <= overdue_s < self._start_wait_s and self.watch.awaits_start
         # An externally controlled run is ended by its client instead.
         is_over = overdue_s >= 0 and not (awaits_starting_nodes or self.run_control.is_externally_controlled)
-        if is_over and not self.watch.awaits_progress and self._final_recovery.is_decided(self.clock.now()):
+        if is_over and not self.watch.awaits_progress:
             if overdue_s > MAX_START_WAIT_S or not self.driver.link.awaits_probe_kill():
                 self.process_events()
                 self.end("plan", "")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from runner.engine.stall_extension import StallExtension
 from runner.scenario.standard_checks import HOLD_S
 from tests.builders.simulated_engine import simulated_run
 
@@ -36,3 +37,12 @@ def test_no_step_follows_a_missed_deadline(monkeypatch, tmp_path):
     (_, healed, *later), end = run_with_silence(monkeypatch, tmp_path, 1000)
     assert end - healed >= DEADLINE_S
     assert not [t for t in later if t < end - 1]
+
+
+@pytest.mark.parametrize(("silent_s", "is_extended"), [(0, False), (1000, True)])
+def test_a_host_stall_extends_only_a_recovery_that_fails(monkeypatch, tmp_path, silent_s, is_extended):
+    monkeypatch.setitem(SCENARIO, "timeline", SPLITS[:1])
+    _, end = run_with_silence(monkeypatch, tmp_path / "calm", silent_s)
+    monkeypatch.setattr(StallExtension, "feed", lambda self, event: setattr(self, "_lost_s", 20.0))
+    _, stalled_end = run_with_silence(monkeypatch, tmp_path / "stalled", silent_s)
+    assert (stalled_end > end + 5) == is_extended
