@@ -11,6 +11,7 @@ from itertools import pairwise
 
 from faults.agent.processes.executables import is_program
 from runner.networks import program_lookup
+from runner.scenario.plain_arguments import SYSTEM_FOLDERS, plain_arguments
 
 MAX_FILES = 10_000
 """The most files that are followed from one command or listed in one folder."""
@@ -19,6 +20,7 @@ _MAX_BASES = 32
 _SCRIPT_BYTES = 1 << 20
 _VIRTUAL = ("/proc/", "/sys/", "/dev/", "/run/")
 _TOKEN = re.compile(r"""[^\s=,;:&|<>()'"`@]+""")
+_SEPARATOR = re.compile(r"[\n;&|()`]")
 _IMPORT = re.compile(
     r"(?:^|[;:])[ \t]*(?:from[ \t]+(\.*)([\w.]*)[ \t]+)?import[ \t]+(\([^)]*|[\w., *]+)", re.MULTILINE
 )
@@ -122,7 +124,15 @@ class CommandFiles:
         if self._search:
             # In ``reth node --dev``, the word is a subcommand and not Node.js, which needs a script.
             is_subcommand = "node" in argv[1:2] and not re.search(r"\.[cm]?[jt]s\b", text)
-            files += _programs_on_path(name for name in names if not (is_subcommand and name == "node"))
+            commands = [argv] if argv else map(_TOKEN.findall, _SEPARATOR.split(text.replace("\\\n", " ")))
+            plain = plain_arguments(commands, self._folder)
+            files += (
+                path
+                for path in _programs_on_path(
+                    name for name in names if not (is_subcommand and name == "node")
+                )
+                if not (os.path.basename(path) in plain and path.startswith(SYSTEM_FOLDERS))
+            )
         for option, module in pairwise(tokens):
             if option == "-m":
                 files += self._main_module_files(module, script_folder, named_files=files)

@@ -261,3 +261,24 @@ def test_a_subcommand_is_not_taken_for_node_js(tmp_path, monkeypatch, argv, is_i
     monkeypatch.setenv("PATH", str(program.parent))
     found = CommandFiles(argv.split(), str(tmp_path), search=True, python_path=[])
     assert (str(program) in found.files) == is_input
+
+
+@pytest.mark.parametrize(
+    ("argv", "is_input"),
+    [
+        ("./chain --mode sync", False),
+        ("python3 node.py sync", False),
+        ("sh start.sh", False),
+        ("nice sync", True),
+        ("./chain -- sync", True),
+        ("python3 wrapper.py sync", True),
+        ("sh start.sh sync", True),
+    ],
+)
+def test_a_plain_argument_is_not_taken_for_a_system_program(tmp_path, argv, is_input):
+    (tmp_path / "chain").write_bytes(b"\x7fELF")
+    (tmp_path / "node.py").write_text("print()")
+    (tmp_path / "wrapper.py").write_text("import subprocess")
+    (tmp_path / "start.sh").write_text('"$@"; exec ./chain \\\n --mode sync')
+    found = CommandFiles(argv.split(), str(tmp_path), search=True, python_path=[])
+    assert any(file.endswith("/sync") for file in found.files) == is_input
