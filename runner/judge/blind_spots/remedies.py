@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from math import floor
 
-from runner.judge.blind_spots.periods import Period, Run
+from runner.judge.blind_spots.periods import MOMENTARY, Period, Run
+from runner.judge.causes import subject
+from runner.judge.expressions import leaves
 from runner.judge.observed.node_states import State
 from runner.judge.window import Window
 from runner.records.blind_spots import ALWAYS, Defect
@@ -30,6 +32,8 @@ def for_unobserved(defect: str, run: Run | None = None, facts: Collection[str] =
         return "read writes back at every node with 'find.at', and expect 'always: nothing_lost'"
     if defect in ("conflict", "rollback") and facts:
         return f"make '{_first_of(facts, 'finalized', 'height')}' rise during and after the faults"
+    if defect == "lost_write" and run and run.scenario.workload:
+        return "add 'find' to the workload, and expect 'always: nothing_lost'"
     return _TO_OBSERVE.get(defect, "let the nodes run for longer")
 
 
@@ -37,27 +41,33 @@ def for_missed(
     defect: Defect, facts: Collection[str], periods: Sequence[Period], run: Run, windows: Mapping[str, Window]
 ) -> str:
     """Advise which expectation catches a defect that changes ``facts``, and was missed in ``periods``."""
-    invariants = {
-        "crash": "no_crash",
-        "conflict": f"{{no_conflict: {_first_of(facts, 'finalized')}}}",
-        "rollback": f"{{never_back: {_first_of(facts, 'finalized', 'height')}}}",
-        "lost_write": "nothing_lost",
-    }
-    if defect in invariants:
-        return f"add 'always: {invariants[defect]}'"
     name, fact = {
+        "crash": ("no_crash", ""),
+        "conflict": ("no_conflict", _first_of(facts, "finalized")),
+        "rollback": ("never_back", _first_of(facts, "finalized", "height")),
+        "lost_write": ("nothing_lost", ""),
         "silence": ("up", ""),
         "refused_writes": ("serves", ""),
         "fork": ("agree", _first_of(facts, "head")),
         "lost_connections": ("connected", ""),
     }.get(defect, ("progress", _first_of(facts, "height")))
     check = f"{{{name}: {fact}}}" if fact else name
+    checked = {
+        f"{one.phase} {one.of}".strip()
+        for one in run.scenario.explicit
+        for leaf in map(subject, leaves(one.that))
+        if (leaf.condition, leaf.fact) == (name, fact)
+    }
+    if defect in MOMENTARY:
+        return f"apply '{name}' to every node" if ALWAYS in checked else f"add 'always: {check}'"
     cut_off = {node for one in periods for node in _without_quorum(run, one) if defect != "silence"}
     of_quorum = " of the nodes that have a quorum" * bool(cut_off)
     period = min(periods, key=lambda period: period.end - period.start)
     phase, _, step = period.name.partition(" ")
     if run.index.end_reason == "decided" and any(window.frame.cut_short for window in windows.values()):
         return f"expect '{check}', and run without --brief"
+    if ALWAYS in checked or checked >= {one.name for one in periods}:
+        return f"apply '{name}' to more nodes, with tighter limits, or for longer"
     if period.name == ALWAYS:
         return f"add 'always: {check}'"
     if any(other.name != period.name for other in periods):

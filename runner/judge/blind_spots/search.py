@@ -81,6 +81,10 @@ class Search:
         self._notice_s = run.stall_s if defect in OF_CHAIN else resolution_s(run.sample_s)
         self.shortest_s = self._notice_s + 3 * run.sample_s
         """No check can tell a lasting defect from normal behaviour in less time."""
+        ends = [window.frame.closes for window in windows.values() if window.phase == "after"]
+        ends += [inf if one.end is None else one.end for one in run.index.occurrences.values()]
+        self._planned_end = inf if run.index.header.get("led") else max(ends, default=inf)
+        """Beyond this time the run only waited for its final reads, which no scenario can foresee."""
         by_kind: dict[Hashable, list[Slot]] = defaultdict(list)
         for name, window in sorted(windows.items(), key=lambda item: _preference(item[1])):
             for site in self.sites if window.phase != "before" and window.frame.spans else ():
@@ -97,9 +101,8 @@ class Search:
         if self._is_momentary:
             rest = Spans([stretch]) - Spans((guard.start, guard.end) for guard in guards)
             return rest.total < length_s(stretch) and all(length_s(gap) <= EDGE_S for gap in rest)
-        return any(
-            guard.fits(stretch) and stretch[1] - guard.closes <= 2 * self.run.stall_s for guard in guards
-        )
+        end = min(stretch[1], self._planned_end)
+        return any(guard.fits(stretch) and end - guard.closes <= 2 * self.run.stall_s for guard in guards)
 
     def _is_needed(self, slot: Slot) -> bool:
         if slot.parts:

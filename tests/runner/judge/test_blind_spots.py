@@ -314,3 +314,13 @@ def test_a_remedy_leaves_out_the_nodes_without_a_quorum():
     events = Journal(World(NODES), 30).split(ZERO + 2, ZERO + 12, [NODES[:3], NODES[3:]]).events()
     [spot] = [one for one in analysed(events, AFTER_SPLIT).blind_spots if one.defect == "stuck_node"]
     assert "{during: split, that: {progress: {fact: height, of: split.a}}}" in spot.remedy
+
+
+def test_the_time_in_which_a_run_only_waits_for_its_final_reads_is_no_blind_spot():
+    prolonged, checked = journal(until=60), scenario(AFTER_CRASH)
+    for is_led_by_a_client in (True, False):
+        prolonged.led = is_led_by_a_client
+        events = prolonged.events()
+        entries = analysis.examine(judge(checked, events), checked, events, ["lost_connections"])
+        (last,) = (entry for entry in entries if entry.period in ("after crash", "always"))
+        assert hasattr(last, "remedy") == prolonged.led
