@@ -22,6 +22,8 @@ from runner.campaigns.gate.gate_file import shared_network
 from runner.chaostoolkit.translation.yaml_writer import flow
 from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError
+from runner.reports.digest.run import stored_failures
+from runner.reports.digest.text import LOG_WIDTH, item_lines
 from runner.reports.formatting import clean, count
 from runner.reports.html import FILE
 from runner.scenario.model import Scenario
@@ -225,8 +227,9 @@ def _finding_lines(finding: Counterexample, trials: str) -> list[str]:
         f"VIOLATED by this schedule ({trials}):",
         *(f"  - {flow(step)}" for step in finding.timeline),
     ]
-    lines.append(finding.reason)
-    if finding.error_line:
+    failures = stored_failures(finding.run) if finding.run else []
+    lines += item_lines(failures, LOG_WIDTH) or [finding.reason]
+    if finding.error_line and not failures:
         lines.append(f"log of {finding.error_line}")
     reruns = (
         f"reproduced in {finding.reproductions} of {finding.confirmation_runs} reruns"

@@ -64,6 +64,10 @@ def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
     lasting = _lasting_failure(window, track, result)
     shown = lasting or failure
     failing = {node: text for node, (answer, text) in shown.nodes.items() if answer is Answer.VIOLATED}
+    seen = _observations(shown, failing)
+    at = track.sample_results[-1].t if lasting and track.sample_results else result.failed_at
+    if at is not None and shown.silent_since is None and (values := _stalled_values(window, track, at)):
+        seen = _with_values(seen, values, failing, subject(next(iter(leaves(track.that)))).fact)
     return [
         replace(
             detail,
@@ -73,7 +77,7 @@ def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
             reason=failure.reason,
             expression=as_written(track.that),
             nodes=detail.nodes or tuple(failing),
-            seen=_observations(shown, failing),
+            seen=seen,
             course=_course(window, track, result, failure),
             has_ended=not (lasting or track.counterexample or result.recurs),
         )
@@ -99,6 +103,30 @@ def _observations(finding: Finding, failing: Mapping[str, str]) -> tuple[Observa
     return observations(failing)
 
 
+def _stalled_values(window: Window, track: Track, at: float) -> dict[str, str]:
+    """Return each node's value of the fact that a condition requires to rise."""
+    if not isinstance(track.that, Named) or subject(track.that).condition not in ("progress", "available"):
+        return {}
+    fact = subject(track.that).fact
+    values = {node: series.at(at) for node, series in window.memory.series(fact).items()} if fact else {}
+    return {node: f"{value:.15g}" for node, value in values.items() if value is not None}
+
+
+def _with_values(
+    seen: tuple[Observation, ...], values: Mapping[str, str], failing: Mapping[str, str], fact: str
+) -> tuple[Observation, ...]:
+    if not any(one.nodes for one in seen):
+        return (
+            *seen,
+            *observations(
+                {node: f"{fact} at {values[node]}" for node in failing or values if node in values}
+            ),
+        )
+    return observations(
+        {node: f"{text} (at {values[node]})" if node in values else text for node, text in failing.items()}
+    )
+
+
 def _course(window: Window, track: Track, result: Resolution, failure: Finding) -> str:
     """Return when an invariant failed, or what a recovery's reason adds to the failure that it quotes."""
     if track.cumulative or result.answer is not Answer.VIOLATED or result.failed_at is None:
@@ -110,11 +138,12 @@ def _course(window: Window, track: Track, result: Resolution, failure: Finding) 
         until = " on" if end is None else f" to {end - frame.zero:.1f} s"
         tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
         repeats = ", and repeatedly" if result.recurs else ""
-        return f"from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
-    if not passes:
-        return ""
+        return f"failed from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
     before, quote, after = result.reason.partition(failure.reason or result.reason)
-    return before.removesuffix(": ") + after if quote else ""
+    is_plain_miss = not (after or result.recurs or any(t > window.frame.deadline for t in passes))
+    if not quote or (is_plain_miss and not window.so_far(track).recovery.relapse):
+        return ""
+    return before.removesuffix(": ") + after
 
 
 def _failure(track: Track, at: float | None) -> Finding | None:

@@ -35,6 +35,6 @@ def with_context(
     return replace(
         result,
         remedy=fitted(result.remedy, window.expectation, scenario),
-        source=f"{PurePath(scenario.file).name}:{line}" if line and scenario.file else "",
+        source=PurePath(scenario.file).name + (f":{line}" if line and scenario.file else ""),
         node_versions=versions_at(index, scenario.network, times) if times else {},
     )

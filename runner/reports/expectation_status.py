@@ -2,7 +2,7 @@
 
 A ``standing`` event has a row ``{name, answer, reason, settled, closes}`` for each open or finished window,
 and ``notices``: the (text, tone) of each change to print. ``runner.judge.live`` evaluates the expectations.
-Its results are provisional, so no notice says *held*: only the verdict does.
+Its results are provisional, so no notice says *held* or *violated*: only the verdict does.
 """
 
 from __future__ import annotations
@@ -166,7 +166,7 @@ class ExpectationStatus:
             failing_s = now - self._failing_since.setdefault(name, now)
             if part.tolerate is None or failing_s > part.tolerate.seconds(self._units):
                 self._announced[name] = "violated"
-                yield f"{name} is violated: {pending.reason}", "bad"
+                yield f"{name} is at risk: {pending.reason}", "bad"
 
     def _is_faulted(self, pending: Pending, now: float) -> bool:
         """Return whether an expectation applies at ``now``, which for ``during`` depends on its fault.

@@ -15,7 +15,7 @@ from faults.name_lists import ranges
 from runner.records.time_format import digits, format_measured, under
 
 _CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]")
-_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|m)\b)")
+_BESIDE_NUMBER = re.compile(r"(?<=\d) (?=(?:ms|s|m)\b)|(?<=:) (?=\d)")
 _STYLES = {"bold": "1", "dim": "2", "red": "31", "green": "32", "yellow": "33", "cyan": "36"}
 TONES = {
     "held": "green",
@@ -57,16 +57,19 @@ def truncate(text: str, width: int) -> str:
     return text if len(text) <= width else text[: max(width - 1, 0)].rstrip() + "…"
 
 
-def wrap(text: str, width: int, *, lines: int | None = None, hanging: str = "") -> list[str]:
-    """Wrap text to ``width`` characters, without splitting a word, or a number from its unit.
+def wrap(
+    text: str, width: int, *, lines: int | None = None, hanging: str = "", splits_words: bool = False
+) -> list[str]:
+    """Wrap text to ``width`` characters, and keep each number with its label and unit.
 
+    A longer word overflows, unless ``splits_words`` is set.
     ``hanging`` indents all lines but the first. Beyond ``lines`` lines, if given, truncate with an ellipsis.
     """
     import textwrap
 
-    glued = _BEFORE_UNIT.sub("\0", clean(text))
+    glued = _BESIDE_NUMBER.sub("\0", clean(text))
     wrapped = textwrap.wrap(
-        glued, width, subsequent_indent=hanging, break_long_words=False, break_on_hyphens=False
+        glued, width, subsequent_indent=hanging, break_long_words=splits_words, break_on_hyphens=False
     )
     wrapped = [line.replace("\0", " ") for line in wrapped]
     if lines is None or len(wrapped) <= lines:

@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TextIO
 
-from runner.reports.formatting import Paint, clean, count, format_duration, truncate
+from runner.reports.formatting import Paint, clean, count, format_duration, truncate, wrap
 from runner.reports.progress import ProgressLine, ProgressReporter
 from runner.reports.run_state import RunState
 
@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
 Event = Mapping[str, Any]
 REFRESH_HZ = 2.0
+_INDENT = " " * 13
 MAX_LINES = 60
 MAX_LANES = 5
 MAX_PENDING = 4
@@ -51,11 +52,12 @@ def frame(
     ]
     status_lines += _pending_expectations(scene, width, paint)
     max_lines = max(height - len(status_lines) - 1, 0)
-    shown_events = list(recent_lines)[-max_lines:] if max_lines else []
-    # Each line is rendered without colour, so that it can be truncated, and then coloured as a whole.
     event_lines = [
-        paint(" " + truncate(line.show(Paint()), width - 2), *_tone(line)) for line in shown_events
+        paint(f" {part}", *_tone(line))
+        for line in list(recent_lines)[-max_lines:]
+        for part in wrap(line.show(Paint()), width - 2, hanging=_INDENT[1:], splits_words=True)
     ]
+    event_lines = event_lines[-max_lines:] if max_lines else []
     separator = [""] if event_lines and len(status_lines) < height else []
     return [*status_lines[:height], *separator, *event_lines]
 
@@ -86,7 +88,7 @@ def _timeline(scene: RunState, now: float, width: int, paint: Paint) -> list[str
     zero = scene.zero  # the start of the timeline, on the run's clock
     until = _axis_end(scene, steps, now)
     # A lane is labelled with the name of its fault occurrence (``trial``). The margins take 4 columns.
-    label_width = min(max(len(str(event["trial"])) for event in steps), 16)
+    label_width = min(max(len(str(event["trial"])) for event in steps), width // 2)
     columns = width - label_width - 4
     columns_per_s = columns / max(until - zero, 1e-9)
     now_column = min(int((now - zero) * columns_per_s), columns - 1)
@@ -166,11 +168,12 @@ def _node_states(scene: RunState, width: int, paint: Paint) -> str:
     ]
     running = len(scene.running())
     parts = [paint(f"{running} running", "green")]
-    # Reserve 22 columns for the line's label and running count. A group needs more than 12 to be shown.
+    # Reserve 22 columns for the line's label and running count.
     free_width = width - 22
     for label, nodes, tone in groups:
-        if nodes and free_width > 12:
-            text = truncate(f"{len(nodes)} {label} ({scene.format_nodes(nodes, 3)})", free_width)
+        if nodes and free_width >= len(f"{len(nodes)} {label}"):
+            text = f"{len(nodes)} {label} ({scene.format_nodes(nodes, 3)})"
+            text = text if len(text) <= free_width else f"{len(nodes)} {label}"
             free_width -= len(text) + 3
             parts.append(paint(text, tone))
     return " nodes       " + "   ".join(parts)
@@ -193,14 +196,17 @@ def _pending_expectations(scene: RunState, width: int, paint: Paint) -> list[str
             else f" ({format_duration(max(row['closes'] - scene.now, 0))} left)"
         )
         text = f" waiting     {clean(row['name'])}: {clean(row.get('reason', ''))}"
-        lines.append(paint(truncate(text, width - len(time_left)) + time_left, "yellow"))
+        lines += [
+            paint(part, "yellow")
+            for part in wrap(text + time_left, width, hanging=_INDENT, splits_words=True)
+        ]
     if len(unmet) > MAX_PENDING:
         lines.append(paint(f"             … and {len(unmet) - MAX_PENDING} more", "dim"))
     if settled:
         answers = [str(entry["answer"]) for entry in settled]
         tallies = [
-            f"{answers.count(answer)} {answer}"
-            for answer in ("held", "violated", "unknown")
+            f"{answers.count(answer)} {word}"
+            for answer, word in (("held", "met"), ("violated", "at risk"), ("unknown", "unknown"))
             if answer in answers
         ]
         lines.append(f" results     {', '.join(tallies)} so far")

@@ -57,8 +57,8 @@ def _panel(
         top += 12
         count = f" (n = {len(estimate['each'])})"
         drawing.line(LEFT, top - 3.5, LEFT + 22, top - 3.5, COLOURS[style], _stroke(style))
-        room = int((x.end - LEFT - 28) / (CHAR_WIDTH + 0.5)) - len(count)  # values are mostly wide digits
-        drawing.text(LEFT + 28, top, truncate(name, room) + count, "start")
+        room = int((x.end - LEFT - 28) / (CHAR_WIDTH + 0.5))  # values are mostly wide digits
+        drawing.text(LEFT + 28, top, name + count, "start", room=room)
     y = Scale(0.0, 100.0, top + plot.HEIGHT - 20, top + 12)
     for percent in range(0, 101, 25):
         drawing.line(x.start, y.at(percent), x.end, y.at(percent), FAINT, 'stroke-width=".6"')

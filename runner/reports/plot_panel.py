@@ -14,7 +14,7 @@ from itertools import pairwise
 
 from runner.reports.formatting import truncate
 from runner.reports.plot_axes import Scale, XAxis, y_axis
-from runner.reports.svg_canvas import escape_svg
+from runner.reports.svg_canvas import fitted
 
 LEFT, RIGHT, TOP, STRIP = 56.0, 8.0, 18.0, 18.0
 """Margins around the axes, and the height of the strip for censored trials."""
@@ -114,13 +114,21 @@ class Drawing:
         )
 
     def text(
-        self, x: float, y: float, words: str, anchor: str = "middle", colour: str = INK, turn: int = 0
+        self,
+        x: float,
+        y: float,
+        words: str,
+        anchor: str = "middle",
+        colour: str = INK,
+        turn: int = 0,
+        *,
+        room: int = 0,
     ) -> None:
         """Draw the text ``words`` at a point, rotated by ``turn`` degrees."""
         rotation = f' transform="rotate({turn} {x:.1f} {y:.1f})"' if turn else ""
         self.parts.append(
             f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" fill="{colour}"{rotation}>'
-            f"{escape_svg(words)}</text>"
+            f"{fitted(words, room)}</text>"
         )
 
     def mark(self, x: float, y: float, style: int) -> None:
@@ -144,7 +152,7 @@ def draw(
     top = frame_top + (STRIP + LINE * (len(panel.series) - 1) if row.has_censored else 0)
     scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
     max_title_length = int((right - left) / CHAR_WIDTH)
-    on.text((left + right) / 2, y + 11, truncate(panel.title, max_title_length))
+    on.text((left + right) / 2, y + 11, panel.title, room=max_title_length)
     _draw_y_grid(on, row, scale, left=left, right=right, top=top)
     on.line(left, bottom, right, bottom)  # the x axis
     on.line(left, frame_top, left, bottom)  # the y axis
@@ -195,7 +203,7 @@ def _draw_x_axis(
     for text, position in sorted(axis.positions.items(), key=lambda pair: pair[1]):
         drawing.line(position, bottom, position, bottom + 4)
         if rotate_labels:
-            drawing.text(position + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
+            drawing.text(position + 3, bottom + 10, axis.labels[text], "end", turn=-60, room=34)
             continue
         half_width = len(axis.labels[text]) * CHAR_WIDTH / 2
         if position - half_width > next_free_x:

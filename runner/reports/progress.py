@@ -286,14 +286,14 @@ class ProgressReporter:
                 "paused": f"{count(total, 'node')} paused",
                 "clock": f"clock skew measured on {count(total, 'node')}",
             }[evidence.claim]
-            return self._line(f"{evidence.occurrence} active (verified: {observation})", "", evidence.since)
+            return self._line(f"{evidence.occurrence} active ({observation})", "", evidence.since)
         observation = {
             "cut": f"{total} of {total} monitored pairs reachable",
             "down": f"{count(total, 'node')} restarted",
             "paused": f"{count(total, 'node')} resumed",
             "clock": f"clock restored on {count(total, 'node')}",
         }[evidence.claim]
-        return self._line(f"{evidence.occurrence} healed (verified: {observation})", "", evidence.since)
+        return self._line(f"{evidence.occurrence} healed ({observation})", "", evidence.since)
 
     def _on_beat(self, event: Event) -> list[ProgressLine]:
         """Handle a change of a heartbeat: its loss is evidence of a cut, and its return of a heal."""
@@ -543,7 +543,10 @@ class ProgressReporter:
         return [self._line(f"the trial ended early ({reason}){detail_text}", "bad")]
 
 
-_EARLY = {"violated": "an expectation is definitively violated", "decided": "all recovery expectations held"}
+_EARLY = {
+    "violated": "an expectation is definitively violated",
+    "decided": "all recovery expectations were met",
+}
 """Normal reasons for a trial to end before its plan does."""
 
 

@@ -12,7 +12,7 @@ from typing import Any
 
 from faults.voting import Voting
 from runner.judge.observed.graph_algorithms import Reach, as_reach, reach_components
-from runner.reports.formatting import fault_label, format_duration, format_recovered, truncate
+from runner.reports.formatting import fault_label, format_duration, format_recovered, wrap
 from runner.reports.run_state import RunState
 from runner.reports.svg_canvas import LEFT, RIGHT, WIDTH, Canvas, escape_svg
 
@@ -126,11 +126,13 @@ def _clip_to_chart(curve: _Curve) -> _Curve:
 def _draw_heading(canvas: Canvas, verdict: Mapping[str, Any]) -> None:
     """Draw the scenario's name, the verdict and its first reason."""
     outcome = str(verdict.get("verdict", ""))
-    canvas.text(16, 26, truncate(_name(verdict), 60), "name")
+    canvas.text(16, 26, _name(verdict), "name", room=60)
     canvas.text(WIDTH - RIGHT, 26, outcome.upper(), f"name {_tone(outcome)}", "end")
     reason = next(iter(verdict.get("reasons") or ()), "")
-    canvas.text(16, 44, truncate(str(reason), 130), "soft small")
-    canvas.y = 60
+    lines = wrap(str(reason), 130) or [""]
+    for number, line in enumerate(lines):
+        canvas.text(16, 44 + 14 * number, line, "soft small")
+    canvas.y = 46 + 14 * len(lines)
 
 
 def _tone(verdict: str) -> str:

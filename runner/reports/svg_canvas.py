@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from html import escape
 
-from runner.reports.formatting import clean, truncate
+from runner.reports.formatting import clean
 
 WIDTH = 880
 LEFT, RIGHT = 150, 18
@@ -62,12 +62,14 @@ class Canvas:
         fraction = (at_s - self.start_s) / max(self.end_s - self.start_s, 1e-9)
         return LEFT + min(max(fraction, 0.0), 1.0) * (WIDTH - LEFT - RIGHT)
 
-    def text(self, x: float, y: float, words: str, kind: str = "", anchor: str = "start") -> None:
+    def text(
+        self, x: float, y: float, words: str, kind: str = "", anchor: str = "start", *, room: int = 0
+    ) -> None:
         """Draw the text ``words`` at a point, escaped. ``kind`` gives its CSS classes."""
         class_attribute = f' class="{kind}"' if kind else ""
         self.parts.append(
             f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}"{class_attribute}>'
-            f"{escape_svg(words)}</text>"
+            f"{fitted(words, room)}</text>"
         )
 
     def bar(self, start_s: float, end_s: float, y: float, height: float, kind: str, title: str = "") -> None:
@@ -82,7 +84,7 @@ class Canvas:
 
     def label(self, words: str, y: float) -> None:
         """Draw a lane's label in the left margin."""
-        self.text(LEFT - 10, y, truncate(clean(words), 22), anchor="end")
+        self.text(LEFT - 10, y, clean(words), anchor="end", room=22)
 
     def annotate(self, at_s: float, y: float, words: str, kind: str) -> None:
         """Draw text to the right of a time, or to its left near the right edge."""
@@ -126,3 +128,10 @@ class Canvas:
 def escape_svg(words: str) -> str:
     """Escape text for SVG content and attributes."""
     return escape(clean(words).encode("utf-8", "replace").decode())
+
+
+def fitted(words: str, room: int) -> str:
+    """Escape a text, in a smaller font if it has more than ``room`` characters; 0 is no limit."""
+    if not 0 < room < len(words):
+        return escape_svg(words)
+    return f'<tspan font-size="{100 * room // len(words)}%">{escape_svg(words)}</tspan>'

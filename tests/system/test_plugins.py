@@ -93,7 +93,7 @@ def test_run_judge_and_explain_commands_load_plugins(project):
     ran = seatrial("run", str(project / "custom.yaml"), "--allow-exec", *options, within_s=300)
     assert ran.code == 1, ran
     assert results(ran) == {"package": "violated", "file": "violated"}
-    assert "file is violated: n" in ran.err
+    assert "file is at risk: n" in ran.err
     assert [p["name"] for p in ran.verdict["plugins"]] == ["bench", "deafen", "enough_peers", "checks.py"]
     assert "verdict" in (project / "events").read_text()
     run = project / "runs" / ran.verdict["run"]

@@ -98,6 +98,7 @@ class Counterexample:
             "duplicates": self.duplicates,
             "error_line": self.error_line,
             "report": str(self.report),
+            "trial": self.run.name if self.run else "",
         }
 
 

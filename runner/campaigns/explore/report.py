@@ -10,8 +10,10 @@ from urllib.parse import quote
 
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.findings import FILE
+from runner.campaigns.trial_records import TRIALS
 from runner.chaostoolkit.translation.yaml_writer import flow
 from runner.input_files import read_json
+from runner.reports.digest.run import stored_failures
 
 
 def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
@@ -64,6 +66,7 @@ def _finding(finding: Mapping[str, Any], folder: Path, report_folder: Path) -> d
         "file": name,
         "link": quote(os.path.relpath(folder / name, report_folder)),
         "reason": finding["reason"],
+        "failures": stored_failures(folder / TRIALS / Path(finding.get("trial", "")).name),
         "steps": [flow(step) for step in finding["timeline"]],
         "status": status,
     }

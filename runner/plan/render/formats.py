@@ -191,18 +191,17 @@ def _timeline_lines(estimated: Estimate, width: int) -> Iterator[str]:
             bar = list(
                 f"scheduled at run time: waits for {planner.why_open(plan, step.name)}".ljust(scale.columns)
             )
-        yield f"  {_fit(step.name, label_width)}  {''.join(bar[: scale.columns])}"
+        yield from _labelled(step.name, label_width, "".join(bar[: scale.columns]))
     for name in dict.fromkeys(window.expectation for window in windows):
         bar = [" "] * (scale.columns + 1)
         for window in windows:
             if window.expectation == name:
                 _draw_window(bar, window, scale)
-        yield f"  {_fit(name, label_width)}  {''.join(bar[: scale.columns])}"
+        yield from _labelled(name, label_width, "".join(bar[: scale.columns]))
 
 
-def _fit(name: str, width: int) -> str:
-    """Pad or truncate a name to exactly ``width`` characters."""
-    return (name if len(name) <= width else name[: width - 1] + "…").ljust(width)
+def _labelled(name: str, width: int, bar: str) -> list[str]:
+    return [f"  {name:<{width}}  {bar}"] if len(name) <= width else [f"  {name}", f"  {'':<{width}}  {bar}"]
 
 
 def _windows(plan: Plan) -> list[PlannedWindow]:
@@ -324,7 +323,7 @@ def _phase_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
         sizes = descriptions.format_sizes(phase.components, plan.participants.count)
         fixed_columns = (
             f"  {format_boundary(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
-            f"{_truncate(sizes, 11):<12}{_truncate(_describe_quorum(phase, plan), 13):<14}"
+            f"{sizes:<11} {_describe_quorum(phase, plan):<13} "
         )
         details = list(condition_counts)  # texts such as "4 degraded links"
         if phase.active:
@@ -347,10 +346,6 @@ def _describe_size(plan: Plan) -> str:
     if plan.participants.declared:
         return f"{plan.participants.count(members)} participants ({len(members)} nodes)"
     return f"{len(plan.nodes)} nodes"
-
-
-def _truncate(content: str, width: int) -> str:
-    return content if len(content) <= width else content[: width - 1] + "…"
 
 
 def _merge_phases(planned: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[PlannedPhase, list[str]]]:

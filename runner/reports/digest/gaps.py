@@ -9,7 +9,6 @@ from runner.judge.outcome import unproved_reason
 from runner.records.verdict import FaultVerdict
 from runner.reports.digest.model import Detail, Item, Mark, Record
 from runner.reports.digest.passes import MAX_NAMED
-from runner.reports.digest.wording import joined
 from runner.reports.formatting import count
 
 MAX_GAPS = 3
@@ -41,7 +40,7 @@ def unknown_item(rows: Sequence[Record]) -> Item:
     for hint in hints:
         reason = reason.replace(f"; {hint}", "")
     details = [*([Detail("cause", hints)] if hints else []), Detail("saw", [reason])]
-    return Item(Mark.UNKNOWN, f"{_names(rows, 'check')} could not be decided", details, row.get("source", ""))
+    return Item(Mark.UNKNOWN, f"undecided: {_names(rows, 'check')}", details, row.get("source", ""))
 
 
 def inconclusive_items(verdict: Record) -> list[Item]:
@@ -79,4 +78,4 @@ def _unknown(verdict: Record) -> list[Record]:
 
 
 def _names(rows: Sequence[Record], noun: str) -> str:
-    return joined(row["name"] for row in rows) if len(rows) < MAX_NAMED else count(len(rows), noun)
+    return ", ".join(row["name"] for row in rows) if len(rows) < MAX_NAMED else count(len(rows), noun)

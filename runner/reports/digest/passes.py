@@ -109,6 +109,7 @@ def _others(rows: Sequence[Record], *, is_brief: bool) -> str:
     text = count(len(names), "expectation")
     text += "" if is_brief or len(names) > MAX_NAMED else f": {', '.join(names)}"
     failovers = [row for row in rows if row["phase"] == "during" and row.get("recovery_s") is not None]
+    failovers = failovers if any((row.get("recovery_range_s") or [0])[0] for row in failovers) else []
     if failovers and not is_brief:
         text += f"; slowest failover {format_recovered(max(failovers, key=lambda row: row['recovery_s']))}"
     return text

@@ -29,7 +29,9 @@ def causes_of(row: Record) -> list[Cause]:
 def failing_nodes(row: Record) -> list[str]:
     """Return the nodes that a violation's main cause names."""
     violated = [node for node, one in (row.get("nodes") or {}).items() if one["verdict"] == "violated"]
-    return next((list(cause.nodes) for cause in causes_of(row)[:1] if cause.nodes), violated)
+    for cause in causes_of(row)[:1]:
+        return list(cause.nodes) or [node for one in cause.seen for node in one.nodes] or violated
+    return violated
 
 
 def distinct_violations(verdict: Record) -> list[list[Record]]:
@@ -56,13 +58,16 @@ def violation_item(rows: Sequence[Record], verdict: Record, *, is_brief: bool = 
         return Item(Mark.FAILED, row["name"], [Detail("saw", seen)], row.get("source", ""))
     main, versions = causes[0], row.get("node_versions", {})
     deadline = f" within {format_limit(row['within_s'])}" if row["phase"] == "after" else ""
-    others = [one for one in causes[1:] if one.seen != main.seen]
+    # The standard checks compare several facts, which mostly fail together.
+    kinds = [one.condition if row.get("standard") else one.expression for one in causes]
+    firsts = (causes[kinds.index(kind)] for kind in dict.fromkeys(kinds))
+    others = list({one.seen: one for one in firsts if one.seen != main.seen}.values())
     details = {
         "expected": [words(main.expression).expected + deadline],
         "saw": list(_seen(main.seen, versions)),
         "nodes": [_nodes(row, main)],
         "when": [main.course or _time(row, main, verdict)],
-        "also": _secondary(others, main, versions, is_brief=is_brief),
+        "also": _secondary(others, versions, is_brief=is_brief),
         "again": [f"{row['phase']} {joined(one['of'] for one in repeats)}"] if repeats else [],
         "hint": row.get("hints", ()),
     }
@@ -132,14 +137,17 @@ def _time(row: Record, cause: Cause, verdict: Record) -> str:
     return f"first seen at {at_s:.1f} s" + (f", {'during' if is_active else 'after'} {step}" if step else "")
 
 
-def _secondary(
-    causes: Sequence[Cause], main: Cause, versions: Mapping[str, str], *, is_brief: bool
-) -> list[str]:
-    by_name = {words(one.expression).name: one for one in reversed(causes)}
-    by_name.pop(words(main.expression).name, None)
+def _secondary(causes: Sequence[Cause], versions: Mapping[str, str], *, is_brief: bool) -> list[str]:
     if is_brief:
-        return [f"not met: {', '.join(reversed(by_name))}"] if by_name else []
+        return [f"not met: {joined(words(one.expression).name for one in causes)}"] if causes else []
     return [
-        f"{name}: {'; '.join(' '.join(line.split()) for line in _seen(one.seen, versions))}"
-        for name, one in reversed(by_name.items())
+        f"{one.fact} differs at height {one.seen[0].height}: {_sides(one.seen, versions)}"
+        if one.seen[0].height is not None
+        else "; ".join(_seen(one.seen, versions))
+        for one in causes
     ]
+
+
+def _sides(seen: Sequence[Observation], versions: Mapping[str, str]) -> str:
+    sides = [_with_versions(one.nodes, versions) for one in seen if one.height is not None]
+    return " against ".join(sides) if len(sides) < MAX_OBSERVATIONS else count(len(sides), "value")

@@ -26,12 +26,15 @@ READ_BYTES = 6 << 20
 MAX_LINES = 10_000
 MAX_KINDS = 60
 NEAR_S = 1.0
+MIN_REPEATS = 10
 INFO, WARNING, ERROR, CRASH = range(4)
 _LEVEL = re.compile(
     r'level"?[:=] ?"?(\w)|^([DIWE])(?:\[|\d{4} )|\b(TRACE|DEBUG?|DBG|INFO?|WARN(?:ING)?|WRN|ERR(?:OR?)?)\b'
     r"|\.\d{3} ([#*]) "
 )
-_PROBLEM = re.compile(r"\b(?:error|failed|corrupt\w*|exception)\b", re.IGNORECASE)
+_PROBLEM = re.compile(
+    r"\b(?:error|failed|corrupt\w*|exception|reject\w*|refus\w+|invalid|mismatch)\b", re.IGNORECASE
+)
 _STACK_FRAME = re.compile(r"\s|goroutine \d|created by |[\w./*()@-]+\(.*\)$")
 _STAMP = re.compile(
     r"(?:\[\d+\] |\d+:[A-Z] )?\[?(?:[\d/-]{5,10}[T |]|\d\d \w{3} \d{4} )?"
@@ -149,17 +152,15 @@ class _Kind:
 def telling_lines(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> list[tuple[Line, int]]:
     """Return the best new line up to the violation and, if that one ceased, the best problem that persisted.
 
-    Each comes with the number of such lines that were read at its node. A line that reports no problem
-    counts only if it sets the failing nodes apart from the others.
+    Each comes with the number of such lines that were read at its node.
     """
     kinds = [
         kind
         for kind in _group_into_kinds(_read_lines(logs, names, zero, focus), focus)
         if kind.is_new and _is_notable(kind) and kind.example.t <= focus.at_s + NEAR_S
-        if kind.level > INFO
-        or (kind.is_only_at_failing_nodes and kind.persists and len(focus.nodes) < len(names))
+        if _may_explain(kind, focus)
     ]
-    kinds.sort(key=_Kind.rank)
+    kinds.sort(key=lambda kind: (kind.level == INFO, kind.rank()))
     persistent = [kind for kind in kinds if kind.persists and kind.level > INFO]
     counts = {
         kind.example._replace(text=compact(kind.example.text)): sum(
@@ -168,6 +169,12 @@ def telling_lines(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focu
         for kind in (*kinds[:1], *persistent[:1])
     }
     return list(counts.items())
+
+
+def _may_explain(kind: _Kind, focus: Focus) -> bool:
+    if kind.level == INFO:
+        return kind.is_only_at_failing_nodes and len(kind.lines) >= MIN_REPEATS * len(focus.nodes)
+    return kind.level > WARNING or kind.persists or kind.example.node in focus.nodes
 
 
 def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> dict[str, Any]:

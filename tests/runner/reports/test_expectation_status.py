@@ -41,7 +41,7 @@ def test_a_violated_invariant_is_announced_once():
     for expectation in (expect("always", "synced"), expect("during", "synced", of="split")):
         for end in (14.6, 19):
             [line] = notices(expectation, lambda t, end=end: 14.4 < t < end)
-            assert line.startswith(f"{expectation.name} is violated: n3")
+            assert line.startswith(f"{expectation.name} is at risk: n3")
 
 
 def test_tolerated_failure_or_pending_progress_is_not_announced_as_violated():
@@ -49,7 +49,7 @@ def test_tolerated_failure_or_pending_progress_is_not_announced_as_violated():
     assert not notices(tolerant, lambda t: 12 < t < 15)
     assert notices(tolerant, lambda t: 12 < t < 19)
     gain = expect("during", "up", {"progress": {"fact": "height", "gain": 6}}, of="split")
-    assert not any("violated" in line for line in notices(gain, lambda t: False))
+    assert not any("at risk" in line for line in notices(gain, lambda t: False))
 
 
 def test_a_wait_is_announced_every_15_s_however_its_reason_changes():

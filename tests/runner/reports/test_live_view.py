@@ -67,7 +67,7 @@ def test_pending_expectation_is_shown_with_its_reason_and_time_left(run):
     events = [e for e in run if e["t"] <= ZERO + 22] + [event(ZERO + 22.0, "standing", expectations=rows)]
     text = "\n".join(screen_at(events, 22.0))
     assert "waiting     after-split: n4 is 3 behind (13.0 s left)" in text
-    assert "results     1 held so far" in text
+    assert "results     1 met so far" in text
 
 
 def test_view_hides_the_cursor_and_restores_it_on_exit(run, monkeypatch):

@@ -23,7 +23,7 @@ def test_partition_is_reported_active_only_when_every_monitored_pair_is_cut(run)
     silent = [e for e in run if e["event"] == "beat" and not e["through"]]
     lines = progress_lines([e for e in run if e is not silent[-1]])
     assert not any("split active" in line for line in lines)
-    assert any("split active (verified: 4 of 4 monitored pairs cut)" in line for line in progress_lines(run))
+    assert any("split active (4 of 4 monitored pairs cut)" in line for line in progress_lines(run))
 
 
 def test_incomplete_partition_is_reported(run):

@@ -1,0 +1,133 @@
+"""A digest leads to the cause of a run or a gate that did not pass."""
+
+import json
+from dataclasses import replace
+from xml.etree import ElementTree as ET
+
+import pytest
+
+from runner.campaigns.gate import folder as gates
+from runner.campaigns.gate.decision import decide
+from runner.judge.findings import advice
+from runner.judge.judge import judge
+from runner.judge.observed.hashes import short
+from runner.judge.remedies import fitted
+from runner.reports.digest.gate import gate_digest
+from runner.reports.digest.model import Mark
+from runner.reports.digest.run import run_digest
+from runner.reports.formatting import Paint
+from runner.reports.gate import markdown, render_text
+from runner.reports.html.campaign import render_gate_report
+from runner.reports.junit import gate_junit
+from runner.reports.text_table import table_lines
+from runner.scenario import load
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from tests.runner.campaigns.builders import gate, results
+
+NETWORK = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
+SIDES = [["n1", "n2"], ["n3", "n4"]]
+TIMEOUT = "the observer command timed out"
+
+
+def details(verdict):
+    return {label: " ".join(lines) for label, lines in run_digest(verdict.to_json()).items[0].details}
+
+
+def test_a_failed_recovery_names_its_line_and_only_the_nodes_that_still_fail_with_their_versions():
+    def facts(t, node):
+        until = {"n3": 20, "n4": 99}.get(node, 0)
+        return {**chain(t), "synced": not 10 < t < until, "version": "v2" if node == "n4" else "v1"}
+
+    text = NETWORK + "timeline: [{at: 5s, for: 4s, partition: halves, name: split}]\n"
+    text += "expect: [{after: split, within: 4s, hold: 6s, that: synced}]\n"
+    events = Journal(World(names(4), facts), 30).split(10, 14, SIDES).events()
+    verdict = judge(load(text, file="some/split.yaml").scenario, events)
+    (result,) = verdict.expectations
+    assert (result.source, result.causes[0].nodes) == ("split.yaml:4", ("n4",))
+    assert result.nodes["n3"].verdict == "violated"
+    assert details(verdict)["saw"].startswith("n4 (v2):")
+    assert "n3" not in str(details(verdict))
+
+
+def with_failed_query(fact):
+    def facts(t, node):
+        return {**chain(t), "finalized": None} if node == "n2" and 12 <= t < 20 else chain(t)
+
+    events = Journal(World(names(3), facts), 30).events()
+    for sample in (event for event in events if event["event"] == "sample"):
+        status = {"why": TIMEOUT, "fact_errors": {fact: TIMEOUT}} if 12 <= sample["t"] < 20 else {}
+        sample["nodes"].setdefault("n2", {}).update(answers=True, **status)
+    return judge(scenario(expect("always", {"no_conflict": "finalized"})), events)
+
+
+@pytest.mark.parametrize(("fact", "is_cause"), [("finalized", True), ("peers", False)])
+def test_an_inconclusive_run_names_the_failed_query_of_the_fact_that_it_lacks(fact, is_cause):
+    verdict = with_failed_query(fact)
+    assert verdict.verdict == "inconclusive"
+    assert (TIMEOUT in details(verdict).get("cause", "")) == is_cause
+
+
+@pytest.mark.parametrize(
+    ("remedy", "addition"),
+    [
+        (advice.OR_ALLOW_GAPS, ", missing: 10%"),
+        (advice.EXPECT_CONNECTED, "}, {before: faults, that: connected"),
+        (advice.LONGER_RUN, "}, {after: faults, within: 5s, that: up"),
+    ],
+)
+def test_no_remedy_proposes_what_the_scenario_has(remedy, addition):
+    text = NETWORK + "timeline: [{at: 1s, for: 1s, kill: n1}]\nexpect: [{always: up%s}]"
+    lacking, having = (load(text % part).scenario for part in ("", addition))
+    assert fitted(remedy, lacking.expect[0], lacking) == remedy
+    assert remedy not in fitted(remedy, having.expect[0], having)
+
+
+def crashed(node, line):
+    journal = Journal(World(names(3)), 20).add(
+        "exited", 10.0, node=node, pid=1, code=2, expected=False, text=line
+    )
+    return judge(scenario(expect("always", "no_crash")), journal.events())
+
+
+def test_every_output_of_a_gate_gives_each_distinct_failure_once_and_that_of_a_replaced_trial(tmp_path):
+    crashes = [
+        crashed("n1", "panic: nil map"),
+        crashed("n2", "panic: nil map"),
+        crashed("n1", "panic: no key"),
+    ]
+    trials = []
+    for result, verdict in zip(results("a", "?---"), [with_failed_query("finalized"), *crashes], strict=True):
+        (run := tmp_path / "trials" / result.run).mkdir(parents=True)
+        (run / "verdict.json").write_text(verdict.to_text())
+        trials.append(replace(result, reasons=verdict.reasons))
+    definition = gate(("a", 3), inconclusive=1)
+    stored = json.loads(
+        json.dumps(gates.to_json(definition, decide(definition, trials), trials, is_over=True))
+    )
+    leading = [(item.mark, item.report.split("/")[1]) for item in gate_digest(stored, tmp_path).items[:3]]
+    assert leading == [(Mark.FAILED, "run-2"), (Mark.FAILED, "run-4"), (Mark.UNKNOWN, "run-1")]
+    for text in (
+        render_text(stored, directory=str(tmp_path)),
+        markdown(stored, tmp_path).partition("<details")[0],
+        render_gate_report(stored, tmp_path).partition("</header>")[0],
+        ET.fromstring(gate_junit(stored, tmp_path)).find("testsuite[@name='answer']//failure").text,
+    ):
+        assert [" ".join(text.split()).count(part) for part in ("nil map", "no key", TIMEOUT)] == [1, 1, 1]
+
+
+def test_an_interrupted_roll_lists_only_the_nodes_that_it_reached():
+    journal = Journal(World(names(3)), 20).kill(8, 10, ["n1"])
+    journal.extra[0].update(targets=names(3), spans=[[8, 10, ["n1"]]])
+    assert judge(scenario(), journal.events()).faults[0].targets == ("n1",)
+
+
+@pytest.mark.parametrize("value", ["35689685123", "validator-12", "v3.5.21+build.7", "follower"])
+def test_a_number_or_a_name_is_not_abbreviated_like_a_hash(value):
+    assert (short(value), short("ab12" * 16)) == (value, "ab12ab12…")
+
+
+def test_a_table_wraps_instead_of_cutting_off_a_cell():
+    row = ("election_timeout_ms=1000 heartbeat_ms=250", "1 of 1", "all_nodes_reconnect_quickly", "12.5 s")
+    lines = table_lines([("trials", "held", "check", "time"), row], 60, Paint(), labels=(0, 2))
+    assert " ".join(lines[1:]).split() == " ".join(row).split()
+    assert max(map(len, lines)) == len(lines[0]) == len(lines[-1]) == 60
