@@ -202,6 +202,10 @@ class Fault(Values):
         """Return the nodes that count towards the blast radius (``limits.hit``). Default: the targets."""
         return chosen.targets
 
+    def stops_gracefully(self) -> bool:
+        """Return whether the targets decide how long they take to stop, and so when the step ends."""
+        return False
+
     def awaits_halts(self) -> bool:
         """Return whether the fault applies to each target only once that has halted by plan."""
         return False

@@ -31,3 +31,7 @@ class Kill(Fault, Targets, kind="kill", short="of"):
     def claims(self) -> frozenset[str]:
         """Require evidence that the processes have exited."""
         return frozenset({"down"})
+
+    def stops_gracefully(self) -> bool:
+        """Return whether the targets can handle the signal."""
+        return self.signal != "kill"

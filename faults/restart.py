@@ -24,3 +24,7 @@ class Restart(Fault, Targets, kind="restart", short="of", momentary=True):
     def claims(self) -> frozenset[str]:
         """Require evidence that new processes are running."""
         return frozenset({"restarted"})
+
+    def stops_gracefully(self) -> bool:
+        """Return whether the targets can handle the signal."""
+        return self.signal != "kill"

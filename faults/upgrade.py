@@ -46,6 +46,10 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
         """Set the targets' version."""
         return model.with_version(hit.targets(), self.to)
 
+    def stops_gracefully(self) -> bool:
+        """Return True: the old version gets a signal that it can handle."""
+        return True
+
     def awaits_halts(self) -> bool:
         """Return whether ``upon`` is set."""
         return self.upon is not None

@@ -43,6 +43,7 @@ from runner.engine.scheduler import INTERACTIVE_LEAD_S, Scheduler
 from runner.engine.stall_extension import StallExtension
 from runner.engine.steady_state import SteadyStateWait
 from runner.engine.stop_signals import Stop
+from runner.engine.stop_wait import awaiting_stops
 from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
 from runner.judge.live import LiveJudge
@@ -476,6 +477,8 @@ class LiveRun:
             event["derived"] = asdict(derived)
             self._adopt(derived)
         emit(self.write, SteadyEvent, **event)
+        self._plan = awaiting_stops(self._plan)
+        self.scheduler.set_plan(awaiting_stops(self.scheduler.plan))
         for occurrence in self._plan.occurrences:
             self._write_step(occurrence)
 

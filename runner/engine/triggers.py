@@ -15,6 +15,7 @@ from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.planned_halts import HaltWait
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_action_s
 from runner.engine.scheduler import LEAD_S
+from runner.engine.stop_wait import with_ended_stops
 from runner.engine.wait_notices import WaitNotices
 from runner.judge.expressions import restrict_to
 from runner.judge.findings.finding import Answer, Finding
@@ -108,7 +109,7 @@ class Triggers:
         or continue, and ``unmet`` gives the reason. The outcome has a plan only if the plan has changed.
         """
         now = self._clock.timeline()
-        new_plan = plan
+        new_plan = with_ended_stops(plan, self._watch, self._clock.zero or 0.0, now)
         for step in plan.scenario.timeline:
             is_open = step.name in new_plan.open_steps
             awaits_halts = step.fault.awaits_halts() and any(

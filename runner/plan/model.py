@@ -72,6 +72,14 @@ class NextDraw:
     at_s: float
 
 
+@dataclass(frozen=True)
+class StopsEnd:
+    """By how much an occurrence's stops outlasted it, and the earliest start of a step that awaited them."""
+
+    delay_s: float
+    known_s: float
+
+
 class OccurrenceIndex:
     """An index of fault occurrences by step and time, which avoids quadratic planning time."""
 
@@ -169,6 +177,8 @@ class Plan:
     """Step with ``upon`` → the upgrade time of each target that has halted."""
     versions: Mapping[str, str] = field(default_factory=dict)
     """Node → the version that a finished run has left on its kept network."""
+    stops: Mapping[str, StopsEnd] | None = None
+    """Occurrence → the end of its graceful stops. None before the run, when stops take no time."""
 
     @cached_property
     def steps(self) -> Mapping[str, Step]:

@@ -146,9 +146,24 @@ def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> floa
     try:
         if step.at.anchor in ("next", "nth"):
             return None if genesis_s is None else times.resolve_protocol_time(step.at, units, genesis_s)
-        return times.resolve_time(step.at, plan.index, units)
+        return _after_stops(times.resolve_time(step.at, plan.index, units), step, plan, plan.index)
     except (Undecided, times.TimeError):
         return None
+
+
+def stopping_before(step: Step, index: OccurrenceIndex) -> PlannedOccurrence | None:
+    """Return the occurrence with graceful stops whose end a step follows, if any."""
+    follows_end = step.at is not None and step.at.anchor == "end" and step.at.sign > 0
+    last = index.by_name(step.at.name)[-1:] if step.at and follows_end else ()
+    return next((one for one in last if one.fault.stops_gracefully()), None)
+
+
+def _after_stops(at_s: float, step: Step, plan: Plan, index: OccurrenceIndex) -> float:
+    if plan.stops is None or (earlier := stopping_before(step, index)) is None:
+        return at_s
+    if (end := plan.stops.get(earlier.name)) is None:
+        raise Undecided(f"the stops of '{earlier.name}'")
+    return spans.round_time(max(at_s + end.delay_s, end.known_s))
 
 
 def why_open(plan: Plan, step_name: str) -> str:
@@ -160,7 +175,9 @@ def why_open(plan: Plan, step_name: str) -> str:
         return "its condition" + (f", at most {step.within}" if step.within else "")
     try:
         if step.at is not None:
-            times.resolve_time(step.at, plan.index, plan.scenario.network.units)
+            _after_stops(
+                times.resolve_time(step.at, plan.index, plan.scenario.network.units), step, plan, plan.index
+            )
     except Undecided as undecided:
         return str(undecided)
     except times.TimeError:
@@ -359,7 +376,7 @@ def _start_time(step: Step, state: _PlannerState) -> float:
         return state.plan.activated[step.name]
     if step.when is not None or step.at is None or step.after_recovery:
         raise Undecided("its condition")
-    at_s = times.resolve_time(step.at, state.index, state.units)
+    at_s = _after_stops(times.resolve_time(step.at, state.index, state.units), step, state.plan, state.index)
     # A step that follows an early heal cannot start before that heal was decided.
     if step.at.anchor == "end":
         occurrence_names = [occurrence.name for occurrence in state.index.by_name(step.at.name)]

@@ -54,3 +54,28 @@ def test_a_roll_waits_for_its_condition_from_the_end_of_the_stop(monkeypatch, tm
         stop_slowly(run)
         assert run.end()[0] == "plan"
         assert run.when("step")[-1] > run.when("stopped")[0]
+
+
+@pytest.mark.parametrize("offset_s", [0, 4])
+@pytest.mark.parametrize(
+    "step", [RESTART, {"name": "step", "at": "5s", "for": "2s", "kill": RESTART["restart"]}]
+)
+def test_a_step_ends_when_its_stops_have_ended(step, offset_s, monkeypatch, tmp_path):
+    later = {"name": "later", "at": f"end of step + {offset_s}s", "for": "2s", "pause": "n2"}
+    last = {"name": "last", "at": "end of later + 1s", "for": "1s", "pause": "n2"}
+    with simulated_run(monkeypatch, tmp_path, timeline=[step, later, last], expect=[RECOVERS]) as run:
+        stop_slowly(run)
+        assert run.end()[0] == "plan"
+        _, second, third = run.events("step")
+        assert -0.01 <= second["start"] - run.when("stopped")[0] - offset_s < 0.7
+        assert third["start"] == pytest.approx(second["end"] + 1)
+
+
+def test_a_stop_that_ends_inside_its_step_moves_nothing(monkeypatch, tmp_path):
+    step = {"name": "step", "at": "5s", "for": "45s", "kill": RESTART["restart"]}
+    later = {"at": "end of step", "for": "2s", "pause": "n2"}
+    with simulated_run(monkeypatch, tmp_path, timeline=[step, later], expect=[RECOVERS]) as run:
+        stop_slowly(run)
+        assert run.end()[0] == "plan"
+        first, second = run.events("step")
+        assert second["start"] == pytest.approx(first["end"])

@@ -1,0 +1,47 @@
+"""Delays the steps that follow the end of a graceful stop until its nodes have stopped."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from math import inf
+
+from runner.engine.scheduler import INTERACTIVE_LEAD_S
+from runner.judge.live import LATER_S, LiveJudge
+from runner.plan import planner
+from runner.plan.model import Plan, PlannedOccurrence, StopsEnd
+
+PROMPT_S = 0.25
+"""A stop that ends this soon moves no step, so that steps that were planned back to back do not overlap."""
+
+
+def awaiting_stops(plan: Plan) -> Plan:
+    """Return the plan for a run, in which the steps that follow a graceful stop are open."""
+    plan = replace(plan, stops={})
+    is_affected = any(planner.stopping_before(step, plan.index) for step in plan.scenario.timeline)
+    return planner.again(plan) if is_affected else plan
+
+
+def with_ended_stops(plan: Plan, watch: LiveJudge, zero: float, now_s: float) -> Plan:
+    """Schedule the steps whose awaited stops have ended. Raises PlanError."""
+    if plan.stops is None:
+        return plan
+    ended = {}
+    for name in plan.open_steps:
+        earlier = planner.stopping_before(plan.steps[name], plan.index)
+        if not earlier or earlier.name in plan.stops or earlier.pending or earlier.end_s is None:
+            continue
+        if (delay_s := _stopped_s(earlier, watch, zero, now_s) - earlier.end_s) < inf:
+            ended[earlier.name] = StopsEnd(delay_s if delay_s > PROMPT_S else 0.0, now_s + INTERACTIVE_LEAD_S)
+    return planner.again(replace(plan, stops={**plan.stops, **ended})) if ended else plan
+
+
+def _stopped_s(occurrence: PlannedOccurrence, watch: LiveJudge, zero: float, now_s: float) -> float:
+    """Return when an occurrence's last stop ended; inf if that is not known yet."""
+    commanded_s = max((span.start_s for span in occurrence.spans), default=occurrence.start_s)
+    if occurrence.fault.stays:  # a temporary upgrade stops its targets again at its end
+        commanded_s = max(commanded_s, occurrence.end_s or 0.0)
+    stops = watch.history.memory.processes.stops
+    reported = {stop.node for stop in stops if stop.began >= zero + commanded_s - PROMPT_S}
+    if now_s < commanded_s + LATER_S and not reported.issuperset(occurrence.chosen.targets):
+        return inf
+    return watch.stops_end(zero + now_s, zero + occurrence.start_s, zero + commanded_s) - zero
