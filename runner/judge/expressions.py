@@ -18,7 +18,7 @@ from runner.judge.findings.logic import applicable, conjunction, negation
 from runner.judge.findings.share import grouped, parse_share
 from runner.judge.observed.builtin_facts import RESOURCE_FACTS
 from runner.judge.observed.node_states import State
-from runner.judge.observed.visibility import resolution_s
+from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.predicates import custom
 from runner.predicates.connections.reported import graph_needs
 from runner.predicates.facts.bounds import examine_bound, needs_of
@@ -317,8 +317,15 @@ def _open_reorgs(leaf: Is, view: View) -> Iterator[tuple[str, NodeEvidence]]:
             yield node, (Observed.PENDING, "is still catching up")
         elif view.of_layer(node).memory.reorgs.depth(node, view.since, view.now.t, view.sample_s).least:
             (outcome, text), _ = examine_fact(view, node, leaf.bound)
-            if outcome in (Observed.PENDING, Observed.GAP):
+            if outcome is Observed.GAP or (outcome is Observed.PENDING and not _is_routine(leaf, view, node)):
                 yield node, (outcome, text)
+
+
+def _is_routine(leaf: Is, view: View, node: str) -> bool:
+    """Return whether only reorgs from well after the last fault are unmeasured, as some always are."""
+    settled = after_fault.owing(view, [node]).get(node, view.since) + STARTUP_GRACE_S
+    depth = view.of_layer(node).memory.reorgs.routine_depth(node, view.since, settled)
+    return depth is not None and examine_value(view, leaf.bound, depth.most)[0][0] is Observed.MATCH
 
 
 def counts_events(expression: That) -> bool:

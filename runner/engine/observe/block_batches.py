@@ -7,7 +7,7 @@ read a sample of the blocks from before the run, which a deep rewind would repla
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from runner.engine.observe.empty_slots import Lookup
 
@@ -39,6 +39,19 @@ class BlockBatches:
         """The unread heights that the tip passed in its last advance."""
         self._old_heights: list[int] | None = None
         """The unread heights of a sample of blocks from before the run; None until the first tip."""
+        self._unanswered: set[int] = set()
+        """Recent heights without a response yet. A query with a long ``every`` skips most batches."""
+        self._neighbours: set[int] = set()
+        """The unread heights next to a replaced block, which bound the depth of its reorg."""
+
+    def saw_responses(self, heights: Iterable[int]) -> None:
+        """Record that a batch has read these heights."""
+        self._unanswered -= (read := set(heights))
+        self._neighbours -= read
+
+    def saw_replaced(self, heights: Iterable[int], just_read: Iterable[int]) -> None:
+        """Queue the heights next to replaced blocks, unless they were read together with them."""
+        self._neighbours |= {height + step for height in heights for step in (-1, 1)} - set(just_read)
 
     def saw_tip(self, height: int) -> None:
         """Record that the node's tip has moved to ``height``, and queue the heights to read because of it.
@@ -75,8 +88,8 @@ class BlockBatches:
 
         The heights that the tip has just passed come first. They are read together with one block below them
         and the tip above them, so that an empty slot among them can be recognized. For example, after the
-        tips 10, 12 and 15, that gives 10, 12, 13, 14 and 15. Blocks from before the run fill the remaining
-        places.
+        tips 10, 12 and 15, that gives 10, 12, 13, 14 and 15. Heights that still await a response come next.
+        Blocks from before the run fill the remaining places.
         """
         # Two places are reserved for the blocks below and above the recent heights.
         recent_count = count - 2
@@ -86,6 +99,11 @@ class BlockBatches:
         if recent:
             tip = self._tips[-1]
             heights = list(dict.fromkeys([self._height_below_recent, *recent, tip]))  # without duplicates
+        readable = range(max(1, self._tips[-1] - MAX_SKIPPED), self._tips[-1] + 1) if self._tips else ()
+        self._unanswered = self._unanswered.union(heights).intersection(readable)
+        self._neighbours.intersection_update(readable)
+        waiting = [*sorted(self._neighbours), *sorted(self._unanswered, reverse=True)]
+        heights = list(dict.fromkeys([*heights, *waiting]))[:count]
         while self._old_heights and len(heights) < count:
             heights.append(self._old_heights.pop(0))
         return heights

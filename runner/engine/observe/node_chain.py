@@ -116,6 +116,7 @@ class NodeChain:
             for query in self._batch_lookups
             if query.requested_height is not None
         }
+        self._batches.saw_responses(batch)
         empty_heights = self._batches.empty_slots(batch) if batch else ()
         for lookup in self._lookups:
             if lookup.requested_height is None:
@@ -157,6 +158,10 @@ class NodeChain:
             confirmed.update(self.anchors.check(points, query.sent))
             if self._tracer:
                 confirmed.update(self._tracer.check(points, query.sent))
+        if self._tracer and self._tracer.replaced:
+            if self._batch_lookups:
+                self._batches.saw_replaced(self._tracer.replaced, (height for height, _ in confirmed))
+            self._tracer.replaced.clear()
         return sorted(confirmed)
 
     def denied(self) -> list[Point]:

@@ -41,6 +41,8 @@ class ReorgTracer:
         """When the replaced block was first seen. A block first seen later may be on the new chain."""
         self._attempts = (-1, 0)
         """The height that was chosen last, and how many times in a row."""
+        self.replaced: list[int] = []
+        """The heights that ``check`` found replaced, until the caller clears them."""
 
     def saw_tip(self, tip: Point, t: float) -> None:
         """Record the node's chain tip in the sample at ``t``, and queue the re-reads that can reveal a reorg.
@@ -115,6 +117,7 @@ class ReorgTracer:
             is_reread = rereads and height in self._blocks
             replaced_seen_at = self._store(height, digest)  # None unless it replaces a known block
             if replaced_seen_at is not None:
+                self.replaced.append(height)
                 if is_suspect:
                     self._narrow_below(height)
                 elif not self._suspects or height > self._suspects[0]:  # no running search covers it

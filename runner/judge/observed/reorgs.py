@@ -19,6 +19,7 @@ REREAD_SAMPLES = 6
 """Samples within which a former tip is normally read again."""
 SEARCH_SAMPLES = 20
 """Samples within which the search for a reorg's common ancestor normally ends."""
+ROUTINE_REORGS = 3
 
 
 class Depth(NamedTuple):
@@ -355,6 +356,15 @@ class Reorgs:
             if advanced_at >= since:
                 depths.append(Depth(most=former_height))
         return deepest(*depths)
+
+    def routine_depth(self, node: str, since: float, until: float) -> Depth | None:
+        """Return the depth of the reorgs that may precede ``until``, if the node has them all the time."""
+        self._catch_up()
+        own = self._nodes.get(node) or _NodeReorgs()
+        earlier = [reorg for reorg in own.reorgs if reorg.happened_after <= until]
+        if len(earlier) < ROUTINE_REORGS or own.rewind:
+            return None
+        return deepest(*(Depth(*own.bounds(reorg)) for reorg in earlier if reorg.noticed_at >= since))
 
     def _catch_up(self) -> None:
         """Process the queued reports of blocks, and empty the queue."""

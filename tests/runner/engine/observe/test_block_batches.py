@@ -1,0 +1,25 @@
+"""A query that is slower than the blocks still reads every height that bounds a reorg."""
+
+from runner.engine.observe.block_batches import BlockBatches
+
+
+def advanced(tips):
+    batches = BlockBatches()
+    for tip in tips:
+        batches.saw_tip(tip)
+        heights = batches.next_heights(6)
+    return batches, heights
+
+
+def test_a_batch_repeats_the_heights_that_have_no_response_yet():
+    batches, heights = advanced(range(2, 7))
+    assert sorted(heights) == [2, 3, 4, 5, 6]
+    batches.saw_responses(heights)
+    assert batches.next_heights(6) == []
+
+
+def test_the_unread_neighbours_of_a_replaced_block_are_read_next():
+    batches, heights = advanced(range(2, 7))
+    batches.saw_responses(heights)
+    batches.saw_replaced([3], just_read=[4])
+    assert batches.next_heights(6) == [2]
