@@ -21,6 +21,7 @@ ONSET_S = 1.0
 _CAUSES = {
     "suspended": "the host was suspended",
     "cpu": "the host was short of CPU",
+    "start": "the host withheld its CPU from a starting node",
     "throttled": "the host's cgroup was throttled",
     "steal": "the hypervisor withheld the host's CPU",
     "io": "the host was waiting for I/O",
@@ -45,8 +46,8 @@ class Stall(NamedTuple):
 
     @property
     def is_severe(self) -> bool:
-        """Whether the nodes stood still, or nearly so."""
-        return self.lost_s >= SEVERE * (self.end - self.start)
+        """Whether the nodes stood still, or nearly so. One node's slow start is only a delay."""
+        return self.cause != "start" and self.lost_s >= SEVERE * (self.end - self.start)
 
     def lost_in(self, start: float, end: float) -> float:
         """Return the seconds lost within an interval, assuming an even loss over the whole stall."""
@@ -153,8 +154,12 @@ def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
         active = [stall for stall in active if stall.end >= end]
         if active:
             lost_s = max(stall.lost_in(start, end) for stall in active)
-            # Prefer a measured cause to "unobserved".
-            cause = next((stall.cause for stall in active if stall.cause != "unobserved"), "unobserved")
+            # Prefer a measured cause to "unobserved". A slow start does not change how severe a stall is.
+            measured = [stall.cause for stall in active if stall.cause not in ("unobserved", "start")]
+            is_start = any(one.cause == "start" for one in active) and not any(
+                one.is_severe for one in active
+            )
+            cause = "start" if is_start else next(iter(measured), "unobserved")
             yield Stall(start, end, lost_s, cause)
 
 

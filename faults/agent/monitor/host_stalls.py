@@ -10,12 +10,12 @@ import os
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from math import ceil, inf
-from time import monotonic, process_time
+from time import CLOCK_BOOTTIME, clock_gettime, monotonic, process_time
 from typing import Any, NamedTuple
 
 from faults.agent.conditions.limits.cgroup_hierarchies import read
 from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays
+from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, ThreadTimes
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.process_state import known_processes
 
@@ -31,8 +31,7 @@ BLOCKED = 0.9
 """The least fraction that I/O or memory pressure must take, of which a node's writes can cause much."""
 STARTING_S = 30.0
 """How long after its restart a node's own wait counts: start-up alone may need much CPU time."""
-ONE_NODE = 0.75
-"""The most of a period that this wait counts for. It postpones deadlines, but is no severe stall."""
+SAMPLED_STARTS = 3
 SAMPLED_NODES = 7
 MAX_PROCESSES = 8
 """The most processes of one node that are read."""
@@ -71,9 +70,6 @@ def lost_time(
         (before.nodes[name], latest) for name, latest in after.nodes.items() if name in before.nodes
     ]
     waited_s = _median_wait_s(node_readings, elapsed_s)
-    for name in before.nodes.keys() & after.nodes.keys() & set(after.starting):
-        own_s = _median_wait_s([(before.nodes[name], after.nodes[name])], elapsed_s)
-        waited_s = max(waited_s, min(own_s, ONE_NODE * elapsed_s))
     not_busy_s = elapsed_s - _busy_s(node_readings, node_count, capacity)
     delays = _delays_by_cause(host_delays, waited_s, elapsed_s)
     cause = max(delays, key=delays.__getitem__)
@@ -86,6 +82,20 @@ def lost_time(
         own_cpu_wait_s = after.own_wait_s - before.own_wait_s
         cause = "cpu" if own_cpu_wait_s >= late_s / 2 else "suspended"
     return lost_s, cause
+
+
+def lost_by_starts(before: Reading, after: Reading, busy_share: float) -> float:
+    """Return the longest CPU wait of a starting node that the nodes' own load does not explain, or 0."""
+    elapsed_s = after.at - before.at
+    starting = before.nodes.keys() & after.nodes.keys() & set(after.starting)
+    waits = (_median_wait_s([(before.nodes[name], after.nodes[name])], elapsed_s) for name in starting)
+    lost_s = min(max(waits, default=0.0), (1 - busy_share) * elapsed_s)
+    return lost_s if lost_s >= max(FREEZE_S, STARVED * elapsed_s) else 0.0
+
+
+def _age_s(pid: int) -> float:
+    fields = read(f"/proc/{pid}/stat").rpartition(")")[2].split()
+    return clock_gettime(CLOCK_BOOTTIME) - int(fields[19]) / os.sysconf("SC_CLK_TCK") if fields else 0.0
 
 
 def _used_s(before: NodeDelays, after: NodeDelays) -> float:
@@ -187,6 +197,8 @@ class HostStallDetector:
         self._started: dict[str, tuple[int, float]] = {}
         """Node → its first PID, and when that replaced another."""
         self._node_count = 0
+        self._busy_share = 0.0
+        """The fraction of the last period in which the nodes kept all cores busy."""
         self._resample_at = 0.0
         self._reading: Reading | None = None
         self._last_tick_at = self._cpu_time_at_tick = 0.0
@@ -237,25 +249,50 @@ class HostStallDetector:
             start = frozen_since
             stall = measure(before._replace(at=frozen_since), late_s=late_s)
         if stall is not None:
-            lost_s, cause = stall
-            period = {"at": after.at, "from": start, "to": after.at}
-            self._emit({"event": "host_stall", **period, "lost_s": round(lost_s, 3), "cause": cause})
+            self._report(start, after.at, *stall)
+        pairs = [(before.nodes[name], now) for name, now in after.nodes.items() if name in before.nodes]
+        self._busy_share = _busy_s(pairs, self._node_count, self._capacity) / (after.at - before.at)
+        if (lost_s := lost_by_starts(before, after, self._busy_share)) > (stall[0] if stall else 0.0):
+            self._report(before.at, after.at, lost_s, "start")
+
+    def _report_new_processes(self, new: Mapping[str, Sequence[int]], now: Reading) -> None:
+        """Report the waits of starting processes before their first reading. Their counters began at 0."""
+        ages = {name: max(map(_age_s, pids)) for name, pids in new.items() if pids and name in now.starting}
+        young = {n: self._kernel_delays.node(new[n]) for n, age_s in ages.items() if 0 < age_s < STARTING_S}
+        cores = sum(sum(delays.cpu_s.values()) / ages[name] for name, delays in young.items())
+        busy_share = self._busy_share + cores * self._node_count / max(1, len(now.nodes)) / self._capacity
+        for name, delays in young.items():
+            unborn = NodeDelays({}, dict.fromkeys(delays.threads, ThreadTimes(0.0, 0.0)), 0.0)
+            birth = Reading(now.at - ages[name], now.host, {name: unborn})
+            if lost_s := lost_by_starts(birth, now._replace(nodes={name: delays}), busy_share):
+                self._report(birth.at, now.at, lost_s, "start")
+
+    def _report(self, start: float, end: float, lost_s: float, cause: str) -> None:
+        period = {"at": end, "from": start, "to": end}
+        self._emit({"event": "host_stall", **period, "lost_s": round(lost_s, 3), "cause": cause})
 
     def _resample(self, now: float) -> None:
-        """Choose at most ``SAMPLED_NODES`` evenly spaced running nodes, whose counters are read."""
+        """Choose at most ``SAMPLED_NODES`` evenly spaced running nodes, and the latest to restart."""
         running = known_processes(self._nodes)
         step = max(1, ceil(len(running) / SAMPLED_NODES))
-        names = list(running)[::step]
-        sampled = {name: _with_descendants(running[name]) for name in names}
         for name, pids in running.items():
             if pids and self._started.setdefault(name, (pids[0], -inf))[0] != pids[0]:
                 self._started[name] = pids[0], now
+        starts = sorted(
+            (t, n) for n, (_, t) in self._started.items() if n in running and now - t < STARTING_S
+        )
+        names = [*list(running)[::step], *(name for _, name in starts[-SAMPLED_STARTS:])]
+        sampled = {name: _with_descendants(running[name]) for name in names}
         self._node_count = len(running)
         # A large network keeps its selection for a while. A small one is resampled every period.
         self._resample_at = now + (RESAMPLE_S if len(self._nodes) > 10 * SAMPLED_NODES else 0.0)
         if sampled != self._sampled:
+            new = {
+                n: [pid for pid in pids if pid not in self._sampled.get(n, ())] for n, pids in sampled.items()
+            }
             self._sampled = sampled
             self._reading = self._read()  # the next period needs a starting value for the new selection
+            self._report_new_processes(new, self._reading)
 
     def _read(self) -> Reading:
         """Read the counters of the host, the sampled nodes and this process."""

@@ -39,7 +39,7 @@ class HostStallEvent(FromHost, Since):
     event: NotRequired[Literal["host_stall"]]
     to: float
     lost_s: float
-    cause: Literal["suspended", "cpu", "throttled", "steal", "io", "memory"]
+    cause: Literal["suspended", "cpu", "throttled", "steal", "io", "memory", "start"]
 
 
 class SweepEvent(Stamped):

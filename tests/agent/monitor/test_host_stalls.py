@@ -7,7 +7,7 @@ import time
 import pytest
 
 from faults.agent.monitor import kernel_delays
-from faults.agent.monitor.host_stalls import Reading, lost_time
+from faults.agent.monitor.host_stalls import Reading, lost_by_starts, lost_time
 from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, ThreadTimes
 from tests.builders.monitor_lab import Lab, possible
 
@@ -19,9 +19,9 @@ def node(cpu_s=0.0, wait_s=0.0, housekeeping_wait_s=None, limited_s=0.0):
     return NodeDelays({7: cpu_s}, {"7": ThreadTimes(0.9 * cpu_s, wait_s), "8": housekeeping}, limited_s)
 
 
-def lost_in_one_second(nodes, late_s=0.0, starting=(), **host):
+def lost_in_one_second(nodes, late_s=0.0, **host):
     before = Reading(0.0, IDLE, {f"n{i}": node() for i in range(len(nodes))})
-    after = Reading(1.0, IDLE._replace(**host), {f"n{i}": one for i, one in enumerate(nodes)}, 0.0, starting)
+    after = Reading(1.0, IDLE._replace(**host), {f"n{i}": one for i, one in enumerate(nodes)})
     return lost_time(before, after, late_s=late_s, node_count=len(nodes), capacity=2.0)
 
 
@@ -55,9 +55,13 @@ def test_delays_caused_by_nodes_or_injected_limits_are_not_host_stalls(nodes, ho
     assert lost_in_one_second(nodes, **host) is None
 
 
-def test_a_restarted_node_that_alone_waits_for_a_cpu_shows_a_mild_stall():
-    nodes = [node(0.1, 0.9), *[node(0.02, 0.05)] * 2]
-    assert lost_in_one_second(nodes, starting=["n0"]) == (0.75, "cpu")
+@pytest.mark.parametrize(
+    ("starting", "busy_share", "lost_s"), [(["n0"], 0.05, 0.9), (["n1"], 0.05, 0.0), (["n0"], 0.9, 0.0)]
+)
+def test_a_starting_node_loses_its_whole_wait_unless_the_nodes_cause_it(starting, busy_share, lost_s):
+    before = Reading(0.0, IDLE, {"n0": node(), "n1": node()})
+    after = Reading(1.0, IDLE, {"n0": node(0.1, 0.9), "n1": node(0.02, 0.05)}, 0.0, starting)
+    assert lost_by_starts(before, after, busy_share) == lost_s
 
 
 @pytest.mark.parametrize(
