@@ -33,7 +33,8 @@ def longest_gap(view: View, targets: Sequence[str]) -> int:
     Return 0 if no slots are missed, or outside a ``during`` window.
     """
     layers = view.memory.layers
-    if view.phase != "during" or not layers.proposers:
+    is_under_fault = view.phase == "during" or (view.onset is not None and view.now.t > view.deadline)
+    if not is_under_fault or not layers.proposers:
         return 0
     filled_fraction = _least_filled_fraction(view, targets)
     misses_slots = filled_fraction < 1 - 1e-9  # allows for floating-point error

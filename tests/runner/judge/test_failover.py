@@ -172,3 +172,32 @@ def test_a_crash_does_not_show_that_a_deadline_was_missed(phase, origin, outage_
     assert verdict.verdict == "violated"
     assert [one.limit for one in measure(verdict).values()] == [4] * is_censored
     assert verdict.expectations[0].is_unmeasured is not is_censored
+
+
+def halting(*halts):
+    return lambda t: {
+        "height": int(2 * (t - sum(min(max(t - start, 0), end - start) for start, end in halts)))
+    }
+
+
+@pytest.mark.parametrize("halts", [[(9.5, 14)], [(11, 15.5)], [(7, 9), (11, 15)]])
+def test_a_halt_after_the_first_pass_belongs_to_the_failover(halts):
+    result = crashed(halting(*halts), {"progress": "height"}, within="3s")
+    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(halts[-1][1] + 0.5 - ONSET))
+
+
+def test_a_longer_halt_never_gives_a_shorter_failover():
+    results = [crashed(halting((9, end)), {"progress": "height"}, within="3s") for end in (9, 11, 12.5, 14)]
+    times = [result.recovery_s for result in results]
+    assert times == sorted(set(times))
+
+
+def test_a_halt_that_lasts_to_the_end_of_the_fault_has_no_failover_time():
+    assert crashed(halting((14.5, 20)), {"progress": "height"}).recovery_s is None
+
+
+@pytest.mark.parametrize("phase_s", [0.0, 0.5, 1.0])
+def test_the_usual_wait_for_a_block_is_no_failover(phase_s):
+    result = crashed(lambda t: {"height": (t + phase_s) // 1.5}, {"progress": "height"}, within="1s")
+    assert (result.verdict, result.recovery_range_s[0]) == ("held", 0)
+    assert result.recovery_s <= 0.5
