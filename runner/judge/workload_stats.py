@@ -20,6 +20,8 @@ SHORTEST_S = 0.5
 """The minimum time without an acknowledgement that counts as an outage."""
 GAPS = 3
 """The minimum length of an outage, in request intervals."""
+USUAL_GAP = 1.5
+"""A gap without a failure is an outage only if it exceeds those before the faults by this factor."""
 SHOWN = 5
 """The maximum number of lost or duplicated writes listed by key."""
 
@@ -33,7 +35,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     streams = [*load.streams.values()]
     total = tally((stream, stream.first, stream.due(stream.sent)) for stream in streams)
     failures = sum((Counter(stream.failure_reasons) for stream in streams), Counter[str]())
-    outage = _outage(load, streams, steady_at=index.start)
+    outage = _outage(load, streams, index)
     node_outage = _longest_node_outage(load, index, outage)
     losses, is_read_back_reliable = confirmed_losses(load)
     duplicated = duplicates(load)
@@ -95,7 +97,7 @@ def _longest_node_outage(
     outages = [
         replace(outage, node=stream.node)
         for stream in load.streams.values()
-        if (outage := _outage(load, [stream], index.start, joins.get(stream.node))) is not None
+        if (outage := _outage(load, [stream], index, joins.get(stream.node))) is not None
     ]
     longest = max(outages, key=_length_s, default=None)
     # Outages are measured in slots of ``SLOT_S`` seconds, so a difference of one slot is not significant.
@@ -109,29 +111,28 @@ def _length_s(outage: ClientOutage) -> float:
 
 
 def _outage(
-    load: WorkloadHistory, streams: Sequence[Stream], steady_at: float, joined: float | None = None
+    load: WorkloadHistory, streams: Sequence[Stream], index: JournalIndex, joined: float | None = None
 ) -> ClientOutage | None:
     """Return the longest period in which none of the streams got an acknowledgement, or None.
 
     A stream is the requests to one node. Acknowledgements are recorded in time slots of ``SLOT_S`` seconds,
     which count from the workload's start.
 
-    Only the time after the steady state, ``steady_at``, counts, and the result's times are relative to it. If
+    Only the time after the steady state counts, and the result's times are relative to it. If
     a step started the streams' node at the time ``joined``, the time before that does not count either.
     """
+    steady_at = index.start
     slot_count = int((load.stopped - load.started_at) / SLOT_S) + 1
     # Old journals, which have no final audit, also count the time before the steady state.
     ignored_slots = max(0, ceil((steady_at - load.started_at) / SLOT_S)) if load.has_final_audit else 0
     if joined is not None:
         ignored_slots = max(ignored_slots, ceil((min(joined, load.stopped) - load.started_at) / SLOT_S))
-    start_slot, end_slot = _longest_unserved_slots(
-        [stream.served for stream in streams], first_slot=ignored_slots, slot_count=slot_count
-    )
+    start_slot, end_slot = _longest_unusual_gap(load, streams, index, ignored_slots, slot_count)
     if load.register:  # reads are no service, once failures show that writes were attempted
         nodes, written = [stream.node for stream in streams], bytearray(slot_count)
         for t in (t for node in nodes for t in load.register.written_at(node)):
             written[min(slot_count - 1, max(0, int((t - load.started_at) / SLOT_S)))] = 1
-        first, stop = _longest_unserved_slots([written], first_slot=ignored_slots, slot_count=slot_count)
+        first, stop = max(_unserved_slots([written], ignored_slots, slot_count), key=_size, default=(0, 0))
         period = (load.started_at + slot * SLOT_S for slot in (first, stop - 1))
         if stop - first > end_slot - start_slot and load.register.write_outage(nodes, *period)[1] >= GAPS:
             start_slot, end_slot = first, stop
@@ -146,20 +147,44 @@ def _outage(
     )
 
 
-def _longest_unserved_slots(
-    streams: Sequence[bytearray], *, first_slot: int, slot_count: int
+def _longest_unusual_gap(
+    load: WorkloadHistory, streams: Sequence[Stream], index: JournalIndex, first_slot: int, slot_count: int
 ) -> tuple[int, int]:
-    """Return the longest range of time slots, from ``first_slot`` on, without an acknowledged request.
+    """Return the longest range of unserved slots that is more than a usual wait for a block, or (0, 0)."""
 
-    The range is (start, exclusive end), or (0, 0) if some stream got an acknowledgement in every slot.
-    """
+    def is_wait(gap: tuple[int, int]) -> bool:
+        start, end = (min(load.stopped, load.started_at + slot * SLOT_S) for slot in gap)
+        requests = (tally([(stream, start, end)]) for stream in streams)
+        return any(0 < one.acknowledged == one.due for one in requests)
+
+    served = [stream.served for stream in streams]
+    first_fault = min((fault.start for fault in index.occurrences.values()), default=load.stopped)
+    warm, faulted = (
+        max(0, int((t - load.started_at) / SLOT_S)) for t in (load.ready or index.start, first_fault)
+    )
+    healthy = sorted(_unserved_slots(served, warm, min(faulted, slot_count)), key=_size, reverse=True)
+    usual = list(islice(filter(is_wait, healthy), 2))
+    for gap in sorted(_unserved_slots(served, first_slot, slot_count), key=_size, reverse=True):
+        usual_size = next((_size(other) for other in usual if other[1] <= gap[0] or gap[1] <= other[0]), 0)
+        is_too_short = _size(gap) * SLOT_S < SHORTEST_S
+        if is_too_short or _size(gap) > USUAL_GAP * usual_size or not is_wait(gap):
+            return gap
+    return 0, 0
+
+
+def _size(slots: tuple[int, int]) -> int:
+    return slots[1] - slots[0]
+
+
+def _unserved_slots(streams: Sequence[bytearray], first_slot: int, slot_count: int) -> list[tuple[int, int]]:
+    """Return the ranges (start, exclusive end) of time slots without an acknowledged request."""
     # Each stream has one byte per time slot, which is non-zero if a request was acknowledged in it.
     # Reading the bytes as one large integer lets a single OR combine all slots of a stream.
     served = 0
     for stream in streams:
         served |= int.from_bytes(stream[:slot_count], "little")
     zero_runs = re.compile(rb"\0+").finditer(served.to_bytes(slot_count, "little"), first_slot)
-    return max((run.span() for run in zero_runs), key=lambda span: span[1] - span[0], default=(0, 0))
+    return [run.span() for run in zero_runs]
 
 
 def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Tally]:

@@ -51,6 +51,8 @@ class KeepsUp(Agree):
 class EachServes(Serves):
     """``serves`` whose steady state allows read-only replicas: nodes that reject every request."""
 
+    allows_replicas = True
+
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Before the faults, require some acknowledgements. Later, compare each node with that time."""
         recipients = [node for node in view.judged(self) if node in load.streams]

@@ -136,6 +136,14 @@ class Baseline:
     """The load generator's greatest lateness in that time."""
     by_node: Mapping[str, Tally] = field(default_factory=dict)
     """The same requests, by destination."""
+    peak_ms: float = 0.0
+    """The highest median latency of a period as long as those that are compared with the baseline."""
+    peak_s: float = 0.0
+    """The longest time in which all requests took over twice the median."""
+    batch_wait_ms: float = 0.0
+    """The median wait for other requests, if they are acknowledged in batches."""
+    cpu_wait_ms: float = 0.0
+    """How much of ``peak_ms`` a busy host may explain."""
 
 
 @dataclass

@@ -8,6 +8,8 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from math import floor
 
+from runner.judge.observed.visibility import RESOLUTION_S
+from runner.predicates.service import slow_spells
 from runner.predicates.service.workload import MIN_REQUESTS, recent_s
 from runner.workload.history import (
     ACKNOWLEDGED,
@@ -23,6 +25,8 @@ from runner.workload.history import (
 
 BASELINE_LATE_S = 0.05
 """The baseline leaves out the intervals in which the load generator was later than this."""
+CPU_WAIT_MS = 400.0
+"""The most that a busy host is assumed to add to the median, besides the load generator's lateness."""
 MIN_NODE_REQUESTS = 3
 """The fewest requests that describe a single node."""
 ROLE_FACTOR = 1.5
@@ -55,13 +59,25 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
         node: tally(load.streams[node].on_time(start, end, BASELINE_LATE_S)) for node in recipients
     }
     on_time = total(on_time_by_node.values())
-    if on_time.due >= MIN_REQUESTS and on_time.acknowledged:
-        return Baseline(on_time, by_node=on_time_by_node)
-
-    by_node = {node: tally([(load.streams[node], start, end)]) for node in recipients}
+    late_s, whole = load.late_s(recipients, start, end), [(load.streams[n], start, end) for n in recipients]
+    by_node = {span[0].node: tally([span]) for span in whole}
     all_requests = total(by_node.values())
-    late_s = load.late_s(recipients, start, end)
-    return Baseline(all_requests, busy=all_requests.due > on_time.due, late_s=late_s, by_node=by_node)
+    was_busy = all_requests.due > on_time.due
+    if on_time.due >= MIN_REQUESTS and on_time.acknowledged:
+        baseline = Baseline(on_time, by_node=on_time_by_node)
+    else:
+        baseline = Baseline(all_requests, busy=was_busy, late_s=late_s, by_node=by_node)
+
+    requests = slow_spells.acknowledged(whole)
+    spells = slow_spells.spells(requests, 2 * (baseline.requests.median_ms or 0.0))
+    return replace(
+        baseline,
+        peak_ms=slow_spells.highest_median_ms(requests, min(recent_s(load, len(recipients)), RESOLUTION_S))
+        - 1000 * late_s,
+        peak_s=max(map(slow_spells.length_s, spells), default=0.0),
+        batch_wait_ms=slow_spells.batch_wait_ms(requests),
+        cpu_wait_ms=CPU_WAIT_MS if was_busy else 0.0,
+    )
 
 
 def node_baselines(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> list[dict[str, Baseline]]:

@@ -6,7 +6,8 @@ import re
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from math import inf
-from typing import Annotated, Any, Self
+from statistics import median_low
+from typing import Annotated, Any, ClassVar, Self
 
 from pydantic import Field, model_validator
 
@@ -22,12 +23,14 @@ from faults.fields import (
 )
 from runner.judge.decision.targets import refuse_pick
 from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.judge.findings.evidence import Coverage, Evidence, Excess, Gap, NodeEvidence, Observed, joined
 from runner.judge.findings.logic import longest
 from runner.judge.findings.share import PercentField, names
 from runner.judge.observed.visibility import RESOLUTION_S
+from runner.predicates.service import slow_spells
 from runner.predicates.service.latency_tail import TAIL_REQUESTS, Tail, fewest_requests
 from runner.predicates.service.request_baseline import (
+    CPU_WAIT_MS,
     MIN_NODE_REQUESTS,
     ExpectedService,
     by_role,
@@ -43,6 +46,7 @@ from runner.predicates.service.service_start import (
     failing_period,
     service_start,
 )
+from runner.predicates.service.usual_gaps import UsualGaps, block_wait_ms
 from runner.predicates.service.workload import MIN_REQUESTS, RECENT_S, WorkloadPredicate, in_percent, recent_s
 from runner.predicates.service.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
 from runner.workload.history import Baseline, Stream, Tally, WorkloadHistory, tally
@@ -55,8 +59,6 @@ MAX_BASELINE_S = 60.0
 """The longest baseline before the first fault."""
 FASTEST = 0.01
 """The fraction of responses that did not wait for a CPU, even on a busy host."""
-CPU_WAIT_MS = 400.0
-"""The most that a busy host is assumed to add to the median, besides the load generator's lateness."""
 NOISE_MS = 10.0
 """An increase in latency that is always allowed."""
 _ROUNDING_TOLERANCE = 1e-9
@@ -126,18 +128,22 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     """
 
     requires_activity = True
+    allows_replicas: ClassVar[bool] = False
+    """Whether ``each`` lets nodes reject every request although several others accept them."""
     share: Annotated[PercentField, Field(gt=0, le=1)] = 0.9
     """Minimum success rate, relative to the pre-fault rate. In ``before: faults`` it is absolute."""
     latency: LatencyField = 3.0
     """Maximum latency at the ``percentile``. A percentage is relative to the same percentile before the
-    faults, and always allows 10 ms more."""
+    faults, and always allows 10 ms more. It also allows for the waits between blocks that the healthy
+    network showed."""
     percentile: PercentileField = 50
     """The percentile that ``latency`` limits. Above 50, a request without a response counts as slow. p95 is
     taken from the last 100 requests and needs 20; p99 is taken from 500 and needs 100. A relative ``latency``
     needs as many before the first fault."""
     each: bool = False
     """Whether each target must pass by itself, on its own requests. Nodes may swap roles: the best node now
-    may be compared with the best node before."""
+    may be compared with the best node before. A node that accepted nothing before the faults makes the
+    result unknown, unless it follows a single leader."""
 
     @model_validator(mode="after")
     def _no_pick(self) -> Self:
@@ -153,8 +159,88 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if not recipients:
             return _gap(f"no requests are sent to {names(running)}", "add the nodes to the workload's 'to'")
         baseline = self._baseline(load, recipients, view)
-        if not self.each or isinstance(baseline, Gap):
+        if isinstance(baseline, Gap):
             return self._examine_pool(load, recipients, baseline, view)
+        examine = self._examine_each if self.each else self._examine_pool
+        evidence = examine(load, recipients, baseline, view)
+        if self.each and not self.allows_replicas:
+            evidence = self._with_refusing_nodes(evidence, load, recipients, view)
+        return self._with_hidden_slowdown(evidence, load, recipients, baseline, view)
+
+    def _with_refusing_nodes(
+        self, evidence: Evidence, load: WorkloadHistory, recipients: list[str], view: View
+    ) -> Evidence:
+        """Keep a node that never served from passing by comparison with itself."""
+        before = self._baseline(load, list(load.streams), view)
+        if isinstance(before, Gap) or not evidence.nodes:
+            return evidence
+        refusing = {node: own for node, own in before.by_node.items() if own.codes and not own.acknowledged}
+        # The sum stays at 1 if the leader has changed.
+        has_leader = sum(own.success_rate for own in before.by_node.values() if own.codes) < 1.25
+        nodes, caveats = dict(evidence.nodes), evidence.caveats
+        for node in (node for node in recipients if node in refusing and nodes[node][0] is Observed.MATCH):
+            if has_leader and refusing[node].rejected:
+                caveats = (
+                    *evidence.caveats,
+                    f"{names(list(refusing))} counted as read-only before the faults",
+                )
+            elif tally(_recent_spans(load, [node], view).values()).success_rate < self.share:
+                nodes[node] = Observed.GAP, "fails its requests, as it did before the first fault"
+                evidence = replace(evidence, remedy="fix that node, or exclude a read-only one with 'but'")
+        return replace(evidence, nodes=nodes, caveats=caveats)
+
+    def _with_hidden_slowdown(
+        self, evidence: Evidence, load: WorkloadHistory, recipients: list[str], baseline: Baseline, view: View
+    ) -> Evidence:
+        """Report a time in which every request was slow, if the rate is too low to move the median."""
+        averaged_s, before = recent_s(load, 1 if self.each else len(recipients)), baseline.requests
+        if averaged_s <= 2 * RESOLUTION_S or evidence.counterexample or not before.acknowledged:
+            return evidence
+        spans = _recent_spans(load, recipients, view, last_s=averaged_s).values()
+        limit_ms = self._limit_ms(before.quantile_ms(self.percentile / 100), view)
+        usually_slow = Tail(self.percentile, [], before).slower_than(limit_ms) / before.due
+        late_ms = 1000 * max(stream.late_s(start, end) for stream, start, end in spans)
+        spell = slow_spells.hidden_slowdown(slow_spells.acknowledged(spans), limit_ms + late_ms, usually_slow)
+        if not spell:
+            return evidence
+        median_ms = median_low(request.ms for request in spell)
+        if median_ms <= self._gap_limit_ms(load, recipients, baseline, median_ms, limit_ms, view)[0]:
+            return evidence
+        if view.phase == "after":
+            return replace(
+                evidence, failing_period=longest([evidence.failing_period, (spell[0].due, spell[-1].due)])
+            )
+        text = f"all {len(spell)} requests since {view.at(spell[0].due)} were slow"
+        text += f": p50 latency {_ms(median_ms)}; {_ms(limit_ms)} allowed"
+        return Evidence(
+            counterexample=text, distance=median_ms - limit_ms, unit="ms", excess=Excess(spell[0].due)
+        )
+
+    def _gap_limit_ms(
+        self,
+        load: WorkloadHistory,
+        nodes: list[str],
+        baseline: Baseline,
+        median_ms: float,
+        limit_ms: float,
+        view: View,
+    ) -> tuple[float, Excess | None]:
+        """Return the limit for the latest median, which is higher during a usual gap between blocks."""
+        if median_ms <= limit_ms or not isinstance(self.latency, float):
+            return limit_ms, None
+        gaps = UsualGaps.of(load, baseline, self.latency, view)
+        if median_ms > gaps.limit_ms:
+            return limit_ms, None
+        last_s = max(2 * gaps.allowed_s, recent_s(load, len(nodes)))
+        requests = slow_spells.acknowledged(_recent_spans(load, nodes, view, last_s).values())
+        if view.phase == "after" and view.now.t - last_s < view.deadline:  # the outage itself is no gap
+            requests = list(slow_spells.after_first_spell(requests, limit_ms))
+        is_usual, excess = gaps.explain(requests, limit_ms, view)
+        return (gaps.limit_ms if is_usual else limit_ms), excess
+
+    def _examine_each(
+        self, load: WorkloadHistory, recipients: list[str], baseline: Baseline, view: View
+    ) -> Evidence:
         recent = {node: tally(_recent_spans(load, [node], view).values()) for node in recipients}
         pairings, attempts = node_baselines(baseline, recent), []
 
@@ -206,10 +292,16 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text = "only some nodes accept requests, and a request was not yet due at every node"
             return Evidence(pending=Gap(text, sending_remedy(load)))
         late_s = load.late_s(recipients, start, now)
-        evidence = self._compare_with_baseline(load, recent, expected, late_s, view)
+        usual_limit_ms = self._limit_ms(self._usual_ms(expected), view)
+        limit_ms, excess = self._gap_limit_ms(
+            load, recipients, baseline, recent.median_ms or 0.0, usual_limit_ms, view
+        )
+        evidence = self._compare_with_baseline(load, recent, expected, late_s, limit_ms)
+        if excess and (evidence.summary or evidence.unit == "ms"):
+            evidence = replace(evidence, excess=excess)
         # A busy host makes the baseline worse, and so easier to match.
         is_doubtful = evidence.summary and baseline.busy
-        if is_doubtful and not self._passes_best_baseline(recent, expected, baseline.late_s, view):
+        if is_doubtful and not self._passes_best_baseline(load, recipients, recent, expected, baseline, view):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
             return _gap(f"{evidence.summary}; {text}", MORE_CPU)
         pressure = load.busy_share(start, now)
@@ -217,7 +309,6 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
 
-        limit_ms = self._limit_ms(self._usual_ms(expected), view)
         if evidence.summary and view.phase != "before":
             evidence = replace(evidence, caveats=_averaging_caveats(averaged_s, recent_by_node, limit_ms))
 
@@ -247,7 +338,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
                 return Evidence(pending=Gap(text, MORE_REQUESTS))
 
         if evidence.summary and self.percentile > 50 and recent.acknowledged and limit_ms < inf:
-            evidence = self._with_tail(evidence, load, recipients, limit_ms, view)
+            evidence = self._with_tail(evidence, load, recipients, usual_limit_ms, view)
         elif evidence.summary and self.percentile > 50 and self.each and not recent.acknowledged:
             evidence = replace(evidence, measured_from=None)  # a replica does not date the others' recovery
         elif evidence.counterexample and not self.each:
@@ -269,13 +360,21 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             start = end_of_outage(stream, start, end, limit_ms, recent_s(load, 1))
             spans = {node: (stream, start, end)}
         tail = Tail.of(self.percentile, spans, limit_ms if is_recovery else None)
-        slow = f"{tail.slower_than(limit_ms)} of the last {tail.size} requests took over {_ms(limit_ms)}"
         meets = tail.meets(limit_ms)
+        if meets and view.window_has_closed and view.phase == "during":
+            # The fault's last requests follow the last sample. The heal may have slowed them.
+            heals = (end for _, end in view.memory.faults if 0 <= end - view.until < RESOLUTION_S)
+            until = min(min(heals, default=view.until), load.stopped)
+            tail = Tail.of(self.percentile, {n: (*span[:2], until) for n, span in spans.items()}, None)
+            meets = tail.meets(limit_ms) or None
+        slow = f"{tail.slower_than(limit_ms)} of the last {tail.size} requests took over {_ms(limit_ms)}"
         if meets:
             resumed = max(start for _, start, _ in tail.spans) if is_recovery else None
             return replace(passed, summary=f"{passed.summary}; {slow}", measured_from=resumed)
         if meets is None:
-            return Evidence(pending=Gap(f"{slow}, too few for p{self.percentile:g}", MORE_REQUESTS))
+            gap = Gap(f"{slow}, too few for p{self.percentile:g}", MORE_REQUESTS)
+            # Earlier passes say nothing about these requests. No window waits for a full sample of them.
+            return Evidence(pending=gap, excess=Excess(inf, gap) if tail.slower_than(limit_ms) else None)
         late_s = max(stream.late_s(start, end) for stream, start, end in tail.spans)
         if tail.meets(limit_ms + 1000 * late_s) is not False:
             return _gap(f"{slow}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
@@ -298,7 +397,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         requests, expected = total(by_node.values()), expected_service(baseline, by_node)
         if expected is None or not requests.due:
             return True
-        evidence = self._compare_with_baseline(load, requests, expected, late_s=0.0, view=view)
+        limit_ms = self._limit_ms(self._usual_ms(expected), view)
+        evidence = self._compare_with_baseline(load, requests, expected, late_s=0.0, limit_ms=limit_ms)
         return bool(evidence.summary)  # only a pass has a summary
 
     def _baseline(self, load: WorkloadHistory, recipients: list[str], view: View) -> Baseline | Gap:
@@ -330,12 +430,11 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")
 
     def _compare_with_baseline(
-        self, load: WorkloadHistory, recent: Tally, expected: ExpectedService, late_s: float, view: View
+        self, load: WorkloadHistory, recent: Tally, expected: ExpectedService, late_s: float, limit_ms: float
     ) -> Evidence:
         """Judge the ``recent`` requests. A failure is a gap if the load generator can explain it."""
-        usual_rate, usual_ms = expected.outcomes.success_rate, self._usual_ms(expected)
+        usual_rate, median_ms = expected.outcomes.success_rate, recent.median_ms
         required_acks = self.share * usual_rate * recent.due - _ROUNDING_TOLERANCE
-        median_ms, limit_ms = recent.median_ms, self._limit_ms(usual_ms, view)
         is_slow = median_ms is not None and median_ms > limit_ms
 
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
@@ -371,22 +470,30 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return recent.due - recent.rejected >= required
 
     def _passes_best_baseline(
-        self, recent: Tally, expected: ExpectedService, late_s: float, view: View
+        self,
+        load: WorkloadHistory,
+        nodes: list[str],
+        recent: Tally,
+        expected: ExpectedService,
+        baseline: Baseline,
+        view: View,
     ) -> bool:
-        """Return whether the requests also pass against the best baseline that an idle host might show.
-
-        ``late_s`` is the load generator's greatest delay during the baseline.
-        """
+        """Return whether the requests also pass against the best baseline that an idle host might show."""
         # On an idle host, the median would lack the CPU wait and the load generator's delay, but would not
-        # beat the fastest responses.
-        unloaded_ms = (self._usual_ms(expected) or 0.0) - CPU_WAIT_MS - 1000 * late_s
-        best_ms = max(expected.latencies.quantile_ms(FASTEST) or 0.0, unloaded_ms)
+        # beat the fastest responses or the wait for a block.
+        unloaded_ms = (self._usual_ms(expected) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s
+        best_ms = max(
+            expected.latencies.quantile_ms(FASTEST) or 0.0, unloaded_ms, block_wait_ms(load, baseline, view)
+        )
         # On an idle host, only the rejected requests would have failed.
         best_rate = 1 - expected.outcomes.rejected / expected.outcomes.due
-        median_ms, limit_ms = recent.median_ms, self._limit_ms(best_ms, view)
+        median_ms = recent.median_ms or 0.0
+        limit_ms, _ = self._gap_limit_ms(
+            load, nodes, baseline, median_ms, self._limit_ms(best_ms, view), view
+        )
         return (
             recent.acknowledged >= self.share * best_rate * recent.due - _ROUNDING_TOLERANCE
-            and (median_ms or 0.0) <= limit_ms
+            and median_ms <= limit_ms
         )
 
     def _limit_ms(self, usual_ms: float | None, view: View) -> float:
@@ -441,6 +548,7 @@ def _of_each(by_node: Mapping[str, Evidence]) -> Evidence:
         ),
         is_average=any(own.is_average for own in parts),
         failing_period=longest(own.failing_period for own in parts),
+        excess=joined(own.excess for own in parts if bool(own.counterexample) == bool(worst.counterexample)),
     )
 
 

@@ -262,3 +262,47 @@ def test_missing_excuses_an_outage_under_a_short_link_fault_on_every_quorum(miss
     journal.model(15, slow(1000)).model(19, {})
     expectation = expect("always", {"available": {"within": "10s", "fact": "height"}}, missing=missing)
     assert judge(scenario(expectation), journal.events()).expectations[0].verdict == verdict
+
+
+def restarted(halt, *, as_roll=True, nodes=N, every=4, **status):
+    """Each node in turn is down for 2 s, from 10 s on. The chain stands still during ``halt``."""
+    spans = {node: (10 + every * i, 12 + every * i) for i, node in enumerate(nodes)}
+
+    def facts(t, node):
+        if node in spans and spans[node][0] < t <= spans[node][1]:
+            return "refused"
+        return {"height": int(2 * (t - min(max(t - halt[0], 0), halt[1] - halt[0])))}
+
+    journal = Journal(World(list(N), facts=facts), until=42.0)
+    for node, span in spans.items():
+        journal.kill(*span, [node], f"stop-{node}", **status)
+    if as_roll:
+        journal.extra = [event for event in journal.extra if event["event"] != "step"]
+        batches = [[*span, [node]] for node, span in spans.items()]
+        journal.step("roll", "restart", 10, batches[-1][1], targets=nodes, claims=("down",), spans=batches)
+    return journal
+
+
+@pytest.mark.parametrize(
+    ("halt", "verdict"),
+    [((11, 17), "held"), ((10, 21), "violated"), ((17, 27), "violated"), ((23, 34), "violated")],
+)
+def test_a_roll_does_not_restart_the_timer(halt, verdict):
+    assert result(restarted(halt), {"within": "8s", "fact": "height"}).verdict == verdict
+    journal = served(lambda node, t: halt[0] < t < halt[1], restarted((0, 0)), rate=10)
+    assert result(journal, "8s").verdict == verdict
+
+
+def test_the_acknowledgements_of_a_leader_still_count_once_the_roll_has_stopped_it():
+    journal = served(
+        lambda node, t: node != ("n5" if t < 26 else "n1") or 26 <= t < 29, restarted((0, 0)), rate=10
+    )
+    assert result(journal, "8s").verdict == "held"
+
+
+@pytest.mark.parametrize(
+    ("halt", "verdict"), [((0, 0), "held"), ((22, 99), "violated"), ((14, 99), "unknown")]
+)
+def test_a_quorum_of_wiped_nodes_counts_once_it_has_worked(halt, verdict):
+    journal = restarted(halt, as_roll=False, nodes=N[:2], wipe=True)
+    assert result(journal, {"within": "5s", "fact": "height"}).verdict == verdict

@@ -148,3 +148,13 @@ def test_invalid_percentile_is_refused(percentile):
     with pytest.raises(ValidationError) as error:
         Serves.model_validate({"percentile": percentile})
     assert error.value.errors()[0]["loc"] == ("percentile",)
+
+
+@pytest.mark.parametrize(
+    ("broken", "failure"), [(["n2"], REFUSED), (["n2"], TIMEOUT), (["n2", "n3"], TIMEOUT)]
+)
+def test_a_node_that_never_served_does_not_pass(broken, failure):
+    def answer(node, t):
+        return failure if node in broken else OK
+
+    assert result_of(answer, before=answer, each=True, rate=9.0).verdict == "unknown"
