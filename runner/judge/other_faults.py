@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from math import inf
 
 from runner.judge.excuses import Excuse
 from runner.judge.findings.spans import Spans
+from runner.judge.observed.node_states import NodeStates, State
 from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.judge.state.occurrences import Occurrence
 
@@ -28,6 +29,20 @@ class OtherFaults:
     """Likewise, the periods in which an earlier fault acts again: it flaps, or restarts a node."""
     stopped: frozenset[str] = frozenset()
     """The nodes whose recovery must be seen, and that were stopped after the window's own fault began."""
+    later_requests: tuple[Occurrence, ...] = ()
+    """The other requests since the window's own fault began, which may have removed members."""
+    own_targets: frozenset[str] = frozenset()
+
+    def with_removals(self, states: NodeStates, opens: float) -> OtherFaults:
+        """Count the members that a later request removes as stopped."""
+        removed: set[str] = set()
+        for request in self.later_requests:
+            for node in request.targets:
+                for start, end in states.spans(node, State.ABSENT).overlapping(opens):
+                    takes_all = bool(self.own_targets) and self.own_targets <= set(request.targets)
+                    if start >= request.start - EDGE_S and (end < inf or takes_all):
+                        removed.add(node)
+        return replace(self, overlap=True, stopped=self.stopped | removed) if removed else self
 
     @property
     def active(self) -> Spans:
@@ -82,8 +97,15 @@ def other_faults(
                 disturbing.append((fault.name, start, start if end == inf else end))
             elif end < inf and fault.claims & STOPPING_CLAIMS:
                 disturbing.append((fault.name, end, end))
+    own_start = min((fault.start for fault in own), default=inf)
+    later = (fault for fault in everything if fault.start >= own_start and fault.name not in own_faults)
     return OtherFaults(
-        bool(others), tuple(excusing), tuple(disturbing), frozenset(_stopped(own, others, opens))
+        bool(others),
+        tuple(excusing),
+        tuple(disturbing),
+        frozenset(_stopped(own, others, opens)),
+        later_requests=tuple(fault for fault in later if fault.kind == "request"),
+        own_targets=frozenset(node for fault in own for node in fault.targets),
     )
 
 

@@ -33,7 +33,8 @@ class RunExcuses:
         rows = [*frame.excuses, *self._rows, *self._lost_time(frame, phase)]
         if phase != "always":
             rows += self._unverified_faults(frame)
-        return replace(frame, excuses=tuple(rows), stalls=self._stalls)
+        others = frame.others.with_removals(self._index.states, frame.opens)
+        return replace(frame, excuses=tuple(rows), stalls=self._stalls, others=others)
 
     def _infrastructure(self) -> Iterator[Excuse]:
         zero = self._index.start

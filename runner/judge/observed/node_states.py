@@ -48,7 +48,7 @@ NOT_OWED: Mapping[State, frozenset[Duty]] = {
     State.RUNNING: frozenset(),
     State.NO_QUORUM: frozenset({Duty.SERVE, Duty.VOTE}),
     State.IMPAIRED: frozenset({Duty.VOTE}),
-    State.NO_PARTNER: frozenset({Duty.VOTE}),
+    State.NO_PARTNER: frozenset({Duty.VOTE, Duty.PROPOSE}),
     State.CHAIN_HALTED: LIVENESS - {Duty.RESPOND, Duty.CONNECT},
 }
 RESUMES_SERVING_S = STARTUP_GRACE_S

@@ -47,6 +47,8 @@ class GraphBaseline(NamedTuple):
     """Graph → node → its median degree, or its last one above zero."""
     mutual: frozenset[str]
     """The reported graphs in which peers have been seen to list each other."""
+    sample: Snapshot | None = None
+    """The last of the measured graphs, without the nodes' states."""
 
 
 @dataclass(frozen=True)

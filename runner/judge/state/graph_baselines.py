@@ -77,7 +77,8 @@ class GraphBaselines:
         mutual |= {
             name for snapshot in samples for name, graph in snapshot.reported.items() if graph.is_mutual
         }
-        baselines.append(GraphBaseline(t, degrees, mutual))
+        last = samples[-1] if samples else baselines[-1].sample if baselines else None
+        baselines.append(GraphBaseline(t, degrees, mutual, last))
 
 
 def _median_degrees(samples: Sequence[dict[str, int]]) -> dict[str, int]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 from itertools import accumulate
 from math import floor, inf, isclose
 from statistics import median_low
@@ -18,6 +19,7 @@ from runner.judge.decision.time_alignment import polled_at
 from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.layers import SLOT
+from runner.judge.observed.node_states import Duty
 from runner.judge.observed.visibility import resolution_s
 from runner.predicates.chain.slot_chain import HEAD, LATE, PARENT, PROPOSER, Period, SlotChains
 from runner.predicates.node_predicate import NodePredicate
@@ -239,7 +241,8 @@ class Proposed(SlotPredicate, name="proposed"):
     not add up to the fact ``validators``, or if a target has no block although no slot was missed, which
     means that it has not had a turn to propose. This also needs the facts ``head``, ``parent`` and
     ``proposer``, and the unit ``slot``. In ``after``, the slots that pass before blocks resume do not count
-    as turns, and the wait for a turn does not count as recovery time.
+    as turns, and the wait for a turn does not count as recovery time. A participant owes no block
+    while a fault keeps one of its layers stopped.
 
     Seatrial checks only the total number of validators, not the order or the size of each participant's
     range. Proposers are drawn at random, so allow enough slots. With four equal participants, the probability
@@ -280,14 +283,26 @@ class Proposed(SlotPredicate, name="proposed"):
         start = view.effect(first=True)  # the window's start or, in ``during``, the fault's first effect
         unobserved = observations.unobserved(view, self.needs().facts)
         running_beacons = tuple(filter(view.is_running, beacons))
-        periods = {
-            node: None if node in unobserved else _turns(view, chains, node, start)
-            for node, chains in _chains(view, running_beacons, attributed=True).items()
-        }
-        targets = [node for node in self.judged(view) if ranges.get(node)]
+        chains = _chains(view, running_beacons, attributed=True)
+
+        @cache
+        def periods(since: float) -> dict[str, Period | None]:
+            return {n: None if n in unobserved else _turns(view, own, n, since) for n, own in chains.items()}
+
+        nodes = {}
+        for node in filter(ranges.get, self.judged(view)):
+            evidence = _proposal(view, ranges[node], periods(start), start)
+            if (
+                evidence[0] is not Observed.MATCH
+                and (owed := _owes_proposals_from(view, node, start)) > start
+            ):
+                if owed == inf:
+                    continue
+                evidence = _proposal(view, ranges[node], periods(owed), owed)
+            nodes[node] = evidence
         return Evidence(
             summary="all have proposed a block" if self.share == "all" else "a block was proposed",
-            nodes={node: _proposal(view, ranges[node], periods, start) for node in targets},
+            nodes=nodes,
             share=self.share,
             remedy=POLL_REMEDY,
             caveats=() if self.validators else (ASSUMED_RANGES,),
@@ -344,6 +359,17 @@ def _beacons_by_participant(view: View, beacons: Sequence[str]) -> list[tuple[st
     if all(labels[clients[0]].isdecimal() for clients in owners):
         return sorted(owners, key=lambda clients: int(labels[clients[0]]))
     return owners
+
+
+def _owes_proposals_from(view: View, node: str, start: float) -> float:
+    """Return since when a missed turn counts against a participant; inf if it is exempt."""
+    exempt, now = view.memory.states.exempt(node, Duty.PROPOSE), view.now.t
+    present = exempt.overlapping(now, now)
+    if not view.has_deadline:
+        return inf if present else max((end for _, end in exempt.clip(start, now)), default=start)
+    if not present or all(map(view.is_running, view.roster.participants.clients(node))):
+        return start
+    return inf if present[0][0] < view.begun else now  # a later fault must not hide a failed recovery
 
 
 def _turns(view: View, chains: SlotChains, node: str, start: float) -> Period | None:

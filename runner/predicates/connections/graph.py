@@ -17,6 +17,8 @@ from runner.judge.findings import advice
 from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import PercentField, names, parse_share
 from runner.judge.observed import graph_algorithms
+from runner.judge.observed.node_states import State
+from runner.judge.observed.snapshot import GraphBaseline
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.connections.reported import at_both_ends, current_graph, graph_needs, within_coverage
 from runner.predicates.node_predicate import NodePredicate
@@ -128,6 +130,35 @@ def sizes(parts: graph_algorithms.Components | list[frozenset[str]]) -> str:
     if len(counts) > 8:
         text = f"{', '.join(counts[:6])} and {len(counts) - 6} smaller ones"
     return f"{'components' if len(counts) > 1 else 'one component'} of {text} nodes"
+
+
+def without_departed_peers(
+    view: View, graph: str, degrees: Mapping[str, float], baseline: GraphBaseline | None
+) -> Mapping[str, float]:
+    """Subtract from earlier degrees the peers that have left the membership since the ``baseline``."""
+    states, now = view.memory.states, view.now.t
+    departed = {
+        node
+        for node in states.unsettled(now - view.sample_s, now + view.sample_s)
+        if not view.is_running(node)
+        and any(
+            start > -math.inf
+            for start, _ in states.spans(node, State.ABSENT).overlapping(
+                now - view.sample_s, now + view.sample_s
+            )
+        )
+    }
+    peers = (
+        adjacency(replace(view, now=baseline.sample), graph)
+        if departed and baseline and baseline.sample
+        else None
+    )
+    if not peers:
+        return degrees
+    return {
+        node: max(0, degree - len(departed.intersection(peers.get(node, ()))))
+        for node, degree in degrees.items()
+    }
 
 
 def vertices(view: View, targets: Targets) -> tuple[str, ...]:
@@ -381,7 +412,8 @@ class MatchesModel(GraphPredicate, name="matches_model"):
 class DegreeRecovers(GraphPredicate, name="degree_recovers"):
     """Checks that each target's peer count has recovered, compared with its count just before the fault.
 
-    The result is unknown for a target that had no peer before the fault.
+    The result is unknown for a target that had no peer before the fault. Peers that have left the
+    membership do not count.
 
     In ``always``, the count is compared with that of the steady state.
     """
@@ -399,6 +431,7 @@ class DegreeRecovers(GraphPredicate, name="degree_recovers"):
             return GRAPH_UNOBSERVED
         if not degrees_before:
             return Evidence(gaps=(NO_BASELINE,))
+        degrees_before = without_departed_peers(view, self.graph, degrees_before, baseline)
         nodes: dict[str, NodeEvidence] = {}
         shortfall = 0.0
         for node in self.judged(view):

@@ -5,12 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Any
 
 from faults.bounds import format_amount, threshold
 from faults.fields import Bound, Relative, Targets
 from runner.judge.decision import relations
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed, joined
+from runner.judge.decision.baselines import graph_baseline
+from runner.judge.findings.evidence import (
+    Coverage,
+    Evidence,
+    Excess,
+    Gap,
+    Needs,
+    NodeEvidence,
+    Observed,
+    joined,
+)
 from runner.judge.findings.share import names, parse_share
 from runner.judge.observed import graph_algorithms
 from runner.judge.observed.builtin_facts import RESOURCE_FACTS
@@ -23,6 +34,7 @@ from runner.predicates.connections.graph import (
     sizes,
     vertices,
     with_udp_notes,
+    without_departed_peers,
 )
 from runner.predicates.connections.reported import at_both_ends, graph_needs, within_coverage
 from runner.predicates.facts import relative_bounds
@@ -36,6 +48,7 @@ from runner.predicates.facts.node_bounds import (
     examine_value,
     unit_of,
 )
+from runner.predicates.facts.own_connections import PER_CONNECTION, extra_connections
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
@@ -93,9 +106,11 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         if neighbors is None:
             return GRAPH_UNOBSERVED
         if is_relative:
-            before = relative_bounds.baselines(
+            before = degrees = relative_bounds.baselines(
                 view, bound, partial(_degrees, graph=graph), (graph, view.roster.names)
             )
+            if bound.op not in ("<", "<="):
+                before = without_departed_peers(view, graph, degrees, graph_baseline(view))
         results = {
             node: _examine_number(view, bound, len(neighbors[node]), before.get(node)) for node in nodes
         }
@@ -121,10 +136,12 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         unit=number.unit if number else "",
         is_leak=_limits_an_amount(view, bound),
     )
+    if evidence.is_leak and bound.fact in PER_CONNECTION and view.memory.is_built_in(bound.fact):
+        evidence = _without_own_connections(view, bound, evidence, before)
     if is_relative and share == "all":
-        failing = [node for node, ((outcome, _), _) in results.items() if outcome is Observed.MISMATCH]
+        failing = [n for n, (outcome, _) in (evidence.nodes or {}).items() if outcome is Observed.MISMATCH]
         peaks = (relative_bounds.peak_in_progress(view.of_layer(n), bound, n) for n in failing or nodes)
-        evidence = replace(evidence, excess=joined(peaks))
+        evidence = replace(evidence, excess=joined([evidence.excess, *peaks]))
     reported = view.memory.texts.get(bound.fact, {}).values() if bound.value == "before" else None
     if reported is not None and not any("before" in series.values for series in reported):
         text = f"has never reported the text 'before' as its {bound.fact}"
@@ -132,6 +149,24 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
     return (
         _with_baselines(view, bound, evidence, {n: before.get(n) for n in nodes}) if is_relative else evidence
     )
+
+
+def _without_own_connections(
+    view: View, bound: Bound, evidence: Evidence, before: Mapping[str, float | None]
+) -> Evidence:
+    """Let the nodes pass whose excess the workloads' connections explain, provided that it ends."""
+    nodes, excess = dict(evidence.nodes or {}), None
+    failure = Observed.MATCH if view.negated else Observed.MISMATCH
+    for node, (outcome, text) in nodes.items():
+        if outcome is failure and (extra := extra_connections(view, node)):
+            (own, _), _ = _examine_number(view, bound, view.fact(node, bound.fact) - extra, before.get(node))
+            if own is not failure:
+                text += f", but the workload had up to {extra} more connections to it"
+                nodes[node] = Observed.GAP if view.negated else own, text
+                excess = Excess(
+                    inf, Gap(f"{node} {text}", "lengthen the window, or lower the workload's 'rate'")
+                )
+    return replace(evidence, nodes=nodes, excess=excess)
 
 
 def _limits_an_amount(view: View, bound: Bound) -> bool:

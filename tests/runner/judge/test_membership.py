@@ -115,3 +115,28 @@ def test_quorum_is_certain_only_if_all_possible_orders_of_membership_changes_agr
                 stakes = dict.fromkeys(N, 1) | {node: stake for node, stake, *_ in order}
                 outcomes.add(3 * sum(map(stakes.get, N[:3])) > 2 * sum(stakes.values()))
     assert (bool(period.healthy), period.is_certain) == (True in outcomes, len(outcomes) == 1)
+
+
+def removal(journal, node, at, back=None):
+    journal.step("removal", "request", at, back or at, targets=[node], claims=(), spans=[[at, at, None]])
+    change(journal, node, 0, at, at + 0.05, leaves=True)
+    return change(journal, node, 1, back - 0.05, back) if back else journal
+
+
+@pytest.mark.parametrize("condition", ["degree_recovers", "degree >= before"])
+@pytest.mark.parametrize(("also_lost", "verdict"), [(None, "held"), (("n2", "n3"), "violated")])
+def test_a_member_that_left_is_no_missing_peer(also_lost, verdict, condition):
+    ring = [("n1", "n2"), ("n2", "n3"), ("n3", "n4"), ("n1", "n4"), ("n1", "n3")]
+    world = World(list(N), edges=lambda t: [e for e in ring if t < 10.5 or not ("n4" in e or e == also_lost)])
+    events = removal(Journal(world, until=18.0), "n4", 10.2).events()
+    assert judge(scenario(expect("always", condition)), events).expectations[0].verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("at", "is_stuck", "verdict"), [(11, True, "unknown"), (13, True, "unknown"), (18, False, "held")]
+)
+def test_a_removal_does_not_hide_that_a_node_never_recovered(at, is_stuck, verdict):
+    world = World(list(N), lambda t, node: chain(min(t, 8) if is_stuck and node == "n4" else t))
+    journal = removal(Journal(world, until=26.0).split(8, 12, [N[:3], N[3:]]), "n4", at, back=24)
+    expectation = expect("after", {"progress": "height"}, of="split", within="5s")
+    assert judge(scenario(expectation), journal.events()).expectations[0].verdict == verdict

@@ -170,3 +170,13 @@ def test_proposal_verdicts_never_contradict_the_ground_truth_of_a_random_chain(s
     truth = {"missed_slots": worst <= limit, "proposed": not absent, "layers_agree": not stuck}
     for found in verdict.expectations:
         assert found.verdict in ("held" if truth[found.name] else "violated", hidden and "unknown"), found
+
+
+@pytest.mark.parametrize(("idle", "result"), [(3, "held"), (2, "violated")])
+def test_only_the_participant_without_its_execution_client_owes_no_proposal(idle, result):
+    devnet = Devnet(
+        filled=without(idle, until=END),
+        silent=lambda node, t: node == "el3" and START < t <= END,
+        fault=lambda journal: journal.kill(START, END, ["el3"], "fault"),
+    )
+    assert devnet.result(during="fault", that="proposed") == result, devnet.reason
