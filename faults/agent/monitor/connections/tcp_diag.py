@@ -256,7 +256,7 @@ def _parse_endpoints(
                     if info_offset
                     else (0, 0)
                 )
-            elif peer_id is None and target[0] != _LOOPBACK_FIRST_BYTE and target != _LOOPBACK6:
+            elif peer_id is None and not _is_loopback(target):
                 # The peer is neither a known node nor a loopback address. NAT may hide a node behind it.
                 info_offset = _find_tcp_info(buffer, offset, size, info_offset)
                 if info_offset:
@@ -329,3 +329,7 @@ def _find_tcp_info(buffer: bytearray, offset: int, size: int, guess: int) -> int
             break
         position += (length + 3) & ~3  # round up to a multiple of 4
     return 0
+
+
+def _is_loopback(address: bytes) -> bool:
+    return unmap_address(address)[0] == _LOOPBACK_FIRST_BYTE or address == _LOOPBACK6
