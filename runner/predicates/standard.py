@@ -38,14 +38,16 @@ class RunningUp(Up):
 
 
 class KeepsUp(Agree):
-    """``agree`` with a lag of what the chain has gained within the resolution, however fast it grows."""
+    """``agree`` whose ``lag`` is at least what the chain has gained within the resolution."""
 
     def examine(self, view: View) -> Evidence:
         """Compare the targets with the present lag."""
         estimator = view.memory.interval_estimators.get(self.per or self.fact)
         since = view.now.t - RESOLUTION_S - view.memory.visibility.poll_interval_s(self.fact)
         gain = sum(gain for t, gain in estimator.rises if t > since) if estimator else 0
-        return Agree.examine(self.model_copy(update={"lag": max(1, ceil(gain))}), view)
+        return Agree.examine(
+            self.model_copy(update={"lag": max(1 if self.lag is None else self.lag, ceil(gain))}), view
+        )
 
 
 class EachServes(Serves):

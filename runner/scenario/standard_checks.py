@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from math import ceil
 from typing import Any
 
@@ -239,19 +240,20 @@ def _recovery_conditions(scenario: Scenario) -> Iterator[Condition]:
 def _agreements(scenario: Scenario) -> Iterator[Condition]:
     groups = _queries(scenario.network).values()
     points = {fact for queries in groups for fact in points_in(queries)}
+    agree = partial(_on_fact, scenario, KeepsUp, lag=0 if scenario.derived.idle else None)
     for fact in sorted(points, key=lambda fact: (fact != "head", fact)):
-        yield from _on_fact(scenario, KeepsUp, fact, points_in)
+        yield from agree(fact, points_in)
     if any(fact.endswith(".head") for fact in scenario.derived.unreported):
-        yield from _on_fact(scenario, KeepsUp, "height", facts_of)
+        yield from agree("height", facts_of)
     else:
-        yield from _on_fact(scenario, KeepsUp, "height", _facts_without_head)
+        yield from agree("height", _facts_without_head)
     for fact in plain_facts(scenario.network):
         queries = [query for own in groups for query in own if fact in query.facts]
         per = "height" if all("height" in _facts((query,)) for query in queries) else None
         if fact in scenario.derived.unshared:
             yield NotChecked("agree", f"'{fact}' is no point, and differs between healthy nodes", fact=fact)
         else:
-            yield from _on_fact(scenario, KeepsUp, fact, per=per)
+            yield from agree(fact, per=per)
 
 
 def _facts_without_head(queries: tuple[Observe, ...]) -> frozenset[str]:

@@ -39,7 +39,7 @@ DEFECTS = {
 }
 
 
-def verdict_of(facts=lambda t, node: chain(t), **keys):
+def verdict_of(facts=lambda t, node: chain(t), derived=None, **keys):
     loaded = load(
         {
             "seatrial": 2,
@@ -54,7 +54,10 @@ def verdict_of(facts=lambda t, node: chain(t), **keys):
     assert not loaded.problems
     world = World(NODES, lambda t, node: "refused" if node == "n4" and KILL < t < RESTART else facts(t, node))
     journal = Journal(world, END).split(SPLIT, HEAL, [NODES[:3], ["n4"]]).kill(KILL, RESTART, ["n4"])
-    return judge(loaded.scenario, journal.events())
+    events = [
+        {**one, "derived": derived or {}} if one["event"] == "steady" else one for one in journal.events()
+    ]
+    return judge(loaded.scenario, events)
 
 
 def failed(verdict):
@@ -116,3 +119,12 @@ def test_a_waiver_covers_only_its_check_nodes_and_steps(scope, t, outcome):
     assert verdict.verdict == outcome, verdict.reasons
     assert [one.reason for one in verdict.waivers] == ["by design"]
     assert outcome == "violated" or not any(one.is_damage for one in verdict.incidents)
+
+
+@pytest.mark.parametrize(("ahead", "outcome"), [(0, "held"), (1, "violated")])
+def test_the_nodes_of_an_idle_chain_must_end_at_the_same_height(ahead, outcome):
+    def facts(t, node):
+        return chain(5 + ahead * (node == "n4" and t > KILL))
+
+    verdict = verdict_of(facts, {"idle": True})
+    assert verdict.verdict == outcome, verdict.reasons
