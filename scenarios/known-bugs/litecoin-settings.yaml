@@ -14,6 +14,7 @@ network:
     ready: {port: 19443}
     restarts: always  # as under systemd
   setup:
+    - {run: [sh, ../litecoin/meet.sh, $data, $peers], of: nodes, after: start, within: 30s}
     - {run: [litecoin-cli, -regtest, -datadir=$data, generatetodescriptor, 1, raw(51)], of: l1, after: start, within: 30s}
 recovery: 30s
 timeline:
