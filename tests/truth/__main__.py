@@ -11,6 +11,8 @@ from collections import Counter
 from contextlib import nullcontext
 from multiprocessing import Pool
 
+from tests.truth.edges import properties as edges
+from tests.truth.edges.scripts import random_script
 from tests.truth.matrix.cells import matrix
 from tests.truth.matrix.pairs import equivalent_pairs, gap_pairs
 from tests.truth.matrix.results import by_world, failures, simulate_world
@@ -19,7 +21,7 @@ from tests.truth.planted.trials import PER_SEED, trials_of
 from tests.truth.properties import broken_properties, simulate
 from tests.truth.reference.logic import NAMES
 from tests.truth.reference.windows import timeline
-from tests.truth.tally import Tally, plant_seeds, run_seeds
+from tests.truth.tally import Tally, edge_seeds, plant_seeds, run_seeds
 from tests.truth.timeline import time_of
 
 BATCH = 250
@@ -29,12 +31,14 @@ STARTED = time.monotonic()
 
 def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.truth", description=__doc__)
-    parser.add_argument("--runs", type=_positive, help="Number of runs. Default: 1000, or 0 with --planted.")
+    parser.add_argument("--runs", type=_positive, help="Number of runs. Default: 1000, if no other is given.")
+    parser.add_argument("--edges", type=_positive, default=0, help="Number of runs in continuous time.")
     parser.add_argument("--planted", type=_positive, default=0, help="Minimum number of planted defects.")
     parser.add_argument("--first-seed", type=int, default=0, help="Seed of the first run. Default: 0.")
     parser.add_argument("--jobs", type=_positive, default=1, help="Number of processes. Default: 1.")
     parser.add_argument("--json", action="store_true", help="Print the summary and all failures as JSON.")
     parser.add_argument("--replay", type=int, metavar="SEED", help="Print the world and results of one run.")
+    parser.add_argument("--replay-edges", type=int, metavar="SEED", help="Print one run in continuous time.")
     parser.add_argument("--replay-planted", type=int, metavar="SEED", help="Print the defects of one seed.")
     parser.add_argument(
         "--journal", action="store_true", help="With a replay or --matrix, also print journals."
@@ -53,11 +57,15 @@ def main(argv: list[str] | None = None) -> int:
         return _replay(args.replay, journal=args.journal)
     if args.replay_planted is not None:
         return _replay_planted(args.replay_planted, journal=args.journal)
-    runs, tally = args.runs or (0 if args.planted else 1000), Tally()
+    if args.replay_edges is not None:
+        return _replay_edges(args.replay_edges, journal=args.journal)
+    runs, tally = args.runs or (0 if args.planted or args.edges else 1000), Tally()
     with Pool(args.jobs) if args.jobs > 1 else nullcontext() as pool:
         each = pool.imap if pool else map
         for batch in each(run_seeds, _batches(args.first_seed, runs, BATCH)):
             _add(tally, batch, f"{tally.runs + batch.runs} of {runs} runs")
+        for batch in each(edge_seeds, _batches(args.first_seed, args.edges, BATCH)):
+            _add(tally, batch, f"{tally.runs + batch.runs} of {runs + args.edges} runs")
         # A seed gives at most PER_SEED defects, so the number of batches is only an upper limit.
         for batch in each(plant_seeds, _batches(args.first_seed, args.planted, BATCH // PER_SEED)):
             _add(tally, batch, f"{tally.planted.total() + batch.planted.total()} of {args.planted} defects")
@@ -131,6 +139,16 @@ def _replay_planted(seed: int, *, journal: bool) -> int:
         for event in trial.defect.after.events if journal and trial.result.verdict == "held" else ():
             print(json.dumps(event))
     return int(any(trial.result.verdict == "held" for trial in trials))
+
+
+def _replay_edges(seed: int, *, journal: bool) -> int:
+    run = edges.simulate(random_script(seed))
+    print(run.script, run.script.outages, *map(json.dumps, run.journal if journal else ()), sep="\n")
+    for result in run.verdict.expectations:
+        print(f"{run.describe(result)} (truth: {run.truth(result)})")
+    broken = [f"{name}: {detail}" for name, detail in edges.broken_properties(run)]
+    print("", *broken or ["All properties hold."], sep="\n")
+    return int(bool(broken))
 
 
 def _replay(seed: int, *, journal: bool) -> int:

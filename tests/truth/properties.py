@@ -26,8 +26,21 @@ FALSE_VIOLATED = "false violated"
 INDECISIVE = "inconclusive although fully observed"
 LIST_TOO_GOOD = "list better than its worst member"
 HELD_BY_BLINDNESS = "held only with fewer observations"
+BETWEEN_WINDOWS = "failure between the windows of a step"
+WORSE_IS_BETTER = "worse network with a better result"
+WRONG_FIGURE = "wrong figure"
 ERROR = "error"
-PROPERTIES = (FALSE_HELD, FALSE_VIOLATED, INDECISIVE, LIST_TOO_GOOD, HELD_BY_BLINDNESS, ERROR)
+PROPERTIES = (
+    FALSE_HELD,
+    FALSE_VIOLATED,
+    INDECISIVE,
+    LIST_TOO_GOOD,
+    HELD_BY_BLINDNESS,
+    BETWEEN_WINDOWS,
+    WORSE_IS_BETTER,
+    WRONG_FIGURE,
+    ERROR,
+)
 
 RANK = {"violated": 0, "unknown": 1, "held": 2}
 TWIN_FRACTION = 0.08

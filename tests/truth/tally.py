@@ -6,8 +6,11 @@ import traceback
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
+from math import inf
 from typing import Any
 
+from tests.truth.edges import properties as edges
+from tests.truth.edges.scripts import random_script
 from tests.truth.planted.trials import is_recorded, trials_of
 from tests.truth.properties import ERROR, FALSE_HELD, PROPERTIES, broken_properties, is_error, simulate
 from tests.truth.reference.logic import NAMES
@@ -105,4 +108,20 @@ def plant_seeds(seeds: Iterable[int]) -> Tally:
             if trial.result.verdict == "held" or is_error(trial.result.reason):
                 broken = FALSE_HELD if trial.result.verdict == "held" else ERROR
                 tally.failures.append(Failure(seed, broken, str(trial), "--replay-planted"))
+    return tally
+
+
+def edge_seeds(seeds: Iterable[int]) -> Tally:
+    """Like ``run_seeds``, for the runs in continuous time."""
+    tally = Tally()
+    for seed in seeds:
+        tally.runs += 1
+        try:
+            run = edges.simulate(random_script(seed))
+            tally.failures += [Failure(seed, *one, "--replay-edges") for one in edges.broken_properties(run)]
+        except Exception:
+            tally.failures.append(Failure(seed, ERROR, traceback.format_exc(limit=-3), "--replay-edges"))
+            continue
+        names = {True: "healthy" if run.script.at == inf else "true", False: "false", None: "borderline"}
+        tally.outcomes.update((names[run.truth(one)], one.verdict) for one in run.verdict.expectations)
     return tally

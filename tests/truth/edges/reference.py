@@ -1,0 +1,70 @@
+"""Whether a script's condition is true in a window; None if either verdict is right. Uses no product code."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import inf
+
+from tests.truth.edges.journal import LOG_READ_S
+from tests.truth.edges.monitor import CLOSES_S, ROUND_S, Poll
+from tests.truth.edges.scenarios import AVAILABLE_S, LATENCY_S, LEAK_LIMIT
+from tests.truth.edges.scripts import BEGIN, LASTING, Script
+
+COMMAND_S = 0.008
+"""How long the agents take to carry out a command, so that an edge is no sharper than this."""
+REREAD_S = 5.0
+"""The resolution of ``prefix_intact``."""
+
+
+def period(script: Script, phase: str) -> tuple[float, float]:
+    """Return the period that a window claims at the defective node."""
+    seam = script.heal if script.step in LASTING else script.ended if script.has_during else BEGIN
+    own = script.outages.get(script.node)
+    recovery = min(seam, own.due if own else inf), script.closes
+    return {"always": (0.0, script.over), "during": (BEGIN, seam), "after": recovery}[phase]
+
+
+def truth_of(script: Script, phase: str, responses: Sequence[Poll]) -> bool | None:
+    if script.at == inf:
+        return True
+    if script.topic in ("banner", "stuck"):
+        return False
+    if script.topic in ("leak", "tail"):
+        return script.size < (LEAK_LIMIT if script.topic == "leak" else LATENCY_S)
+    if script.topic == "halt":
+        margin_s = 2 * script.every_s + 3
+        is_long = phase == "always" and script.size > AVAILABLE_S + margin_s
+        return False if is_long else True if script.size <= AVAILABLE_S - margin_s else None
+    start, end = period(script, phase)
+    earliest, latest = seen_between(script, responses)
+    # A recovery is watched for one more sample.
+    if script.at > end + COMMAND_S + (ROUND_S + CLOSES_S) * (phase == "after"):
+        return True
+    if latest < start - COMMAND_S and script.topic != "rewrite":
+        return True
+    is_inside = start + COMMAND_S < earliest and latest < end - COMMAND_S
+    return False if is_inside and script.at > min(start, BEGIN) + COMMAND_S else None
+
+
+def seen_between(script: Script, responses: Sequence[Poll]) -> tuple[float, float]:
+    """Return the earliest and the latest time at which a safety defect can have come to light."""
+    if script.topic in ("crash", "line"):
+        return script.at, script.at + LOG_READ_S * (script.topic == "line")
+    own = script.outages.get(script.node)
+    started = own.started if own else inf
+    certain = [poll for poll in responses if not poll.sent <= started <= poll.answered + ROUND_S]
+    earlier = [poll for poll in certain if poll.read < script.at]
+    first = next((poll for poll in certain if poll.read >= script.at), None)
+    if first is None or not earlier or script.size < inf or (script.step, script.node) == ("leave", "n3"):
+        return script.at, inf
+    if script.step == "wipe" and earlier[-1].read < started < first.read:
+        return script.at, inf
+    # The samples of a host that is later than the resolution are dropped.
+    dropped_s = script.lag_s if script.lag_s > 2 and script.node == "n3" else 0.0
+    if dropped_s and script.step == "wipe":
+        return script.at, inf
+    if script.topic == "rewrite":
+        return script.at, first.answered + dropped_s + REREAD_S
+    read = next(poll.read for poll in responses if poll.read >= script.at)
+    # A response that misses its round is journaled with the next one.
+    return read, first.answered + dropped_s + (ROUND_S - CLOSES_S)
