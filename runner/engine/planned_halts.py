@@ -41,6 +41,7 @@ class HaltWait:
         self._patterns = {
             name: one for leaf in predicates(self._when) for name, one in leaf.watched_patterns().items()
         }
+        self._counts_from = {node: self._earliest_halt(node) for node in self.awaited}
         self._met_since: dict[str, float] = {}
         self._halted: set[str] = set()
 
@@ -65,11 +66,19 @@ class HaltWait:
         """Whether a target has just exited, so that the log line which shows its plan may yet arrive."""
         return any(self._first_exit(node, self._clock.now() - REPORT_LAG_S) for node in self.awaited)
 
+    def _earliest_halt(self, node: str) -> float:
+        """Return from when a node's log lines count. Its process may have halted before the wait."""
+        opens, processes = (self._clock.zero or 0.0) + self.opens_s, self._watch.history.memory.processes
+        if not self._patterns or processes.halts.includes(node, self._clock.now()):
+            return opens
+        return min(opens, processes.started_at.get(node, 0.0))
+
     def _is_due(self, node: str) -> bool:
         """Return whether to upgrade a target now. Journal its halt once that is certain."""
         logged = self._logged_at(node)
         if node not in self._met_since:
-            finding = self._watch.evaluate(restrict_to(self._when, (node,)), since=self.opens_s)
+            since_s = self._counts_from[node] - (self._clock.zero or 0.0)
+            finding = self._watch.evaluate(restrict_to(self._when, (node,)), since=since_s)
             if finding.answer is not Answer.HELD:
                 self.awaited[node] = finding.reason
                 return False
@@ -94,7 +103,7 @@ class HaltWait:
 
     def _logged_at(self, node: str) -> float | None:
         """Return the earliest time by which the node may have logged the condition's lines, if any."""
-        logs, opens = self._watch.history.memory.logs, (self._clock.zero or 0.0) + self.opens_s
+        logs, opens = self._watch.history.memory.logs, self._counts_from[node]
         lines = (next(logs.lines(node, pattern, opens, inf), None) for pattern in self._patterns)
         return max((line.start for line in lines if line), default=None)
 

@@ -431,6 +431,18 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
     which is computed from other facts, is as old as its oldest input. An input counts even if the response
     lacked it, because its absence was observed at that time.
     """
+    return _oldest_by_fact(states, lambda state: state.sent if state.predates_sample else math.inf)
+
+
+def polling_intervals_s(states: Sequence[QueryState]) -> dict[str, float]:
+    """Return how often each fact is polled, for the facts that are normally older than the sample."""
+    previous_polls = _oldest_by_fact(
+        states, lambda state: -state.definition.every_s if state.always_predates_sample else math.inf
+    )
+    return {name: -t for name, t in previous_polls.items()}
+
+
+def _oldest_by_fact(states: Sequence[QueryState], time_of: Callable[[QueryState], float]) -> dict[str, float]:
     as_recent_as_sample = math.inf
     times: dict[str, float] = {}  # of the reported facts
     declared_times: dict[str, float] = {}  # of every fact that a query declares, whether reported or not
@@ -444,7 +456,7 @@ def event_times(states: Sequence[QueryState]) -> dict[str, float]:
                     name, min((input_times[fact] for fact in inputs), default=as_recent_as_sample)
                 )
         else:
-            observed_at = state.sent if state.predates_sample else as_recent_as_sample
+            observed_at = time_of(state)
             # The right side of ``|`` wins, so a fact keeps the time of the first query that has it.
             times = dict.fromkeys(state.facts, observed_at) | times
             declared_times = dict.fromkeys(state.definition.observer.facts, observed_at) | declared_times

@@ -17,6 +17,7 @@ from runner.engine.observe.node_facts import (
     fact_errors,
     incomplete_reason,
     merge_facts,
+    polling_intervals_s,
 )
 from runner.engine.observe.queries import WatchedFacts
 from runner.records.events.observations import NodeEntry
@@ -54,6 +55,7 @@ class NodeRecord:
         self._fact_errors: dict[str, str] | None = None
         self._observed: dict[str, float] = {}
         """Fact → its observation time, for facts that are older than the sample."""
+        self._timed_facts: set[str] = set()
         self._repeat_facts = False
         """Whether the next entry must list all facts, because the node has restarted."""
 
@@ -131,6 +133,10 @@ class NodeRecord:
             entry["facts"] = changed
         if is_responsive and (observed := self._changed_times(is_key_frame)):
             entry["observed"] = observed
+            if is_key_frame or not self._timed_facts.issuperset(observed):
+                self._timed_facts.update(observed)
+                if intervals_s := polling_intervals_s(self.queries):
+                    entry["every_s"] = intervals_s
         if points := self._new_points():
             entry["points"] = points
         return entry

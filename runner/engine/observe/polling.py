@@ -235,8 +235,10 @@ class Observation:
             if self._planned_starts.get(name) != event["start"]:
                 self._planned_starts[name] = self._pending_starts[name] = event["start"]
             self._pending_ends[name] = math.inf if event["end"] is None else event["end"]
+            self._sampler.add_edges(t for span in event.get("spans") or () for t in span[:2])
         elif event["event"] == "started" and event.get("why") != "first":
             self._sampler.restarted(event["node"], event["t"])
+            self._sampler.add_edges([event["t"]])
 
     def _update_anchors(self, t: float) -> None:
         """Handle the faults that have started or ended since the previous sample, given a new one at ``t``.

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from runner.engine.observe.node_facts import WallOf, initial_states
@@ -22,6 +22,8 @@ from runner.records.events.observations import NodeEntry, SampleEvent
 FRESH_MS = 3000
 KEY_FRAME_S = 60.0
 SAME_START_S = 0.1
+NEAR_EDGE_S = 0.25
+"""Only a sample this close to an edge has the time of each node's response, which keeps the journal small."""
 SCAN_AGE_S = 0.05
 """A reachability scan that precedes its sample by more than this gets its own timestamp."""
 
@@ -59,6 +61,7 @@ class Sampler:
         """The nodes whose processes were replaced since the previous sample."""
         self._key_frame_at = float("-inf")
         self._sample_count = 0
+        self._edges: list[float] = []
 
     def convert(
         self,
@@ -88,6 +91,11 @@ class Sampler:
         event: SampleEvent = {"n": self._sample_count, "key": is_key_frame, "nodes": nodes}
         if nodes and (took_s := _response_time_s(sample, nodes)):
             event["took_s"] = took_s
+            self._edges = [edge for edge in self._edges if edge >= t - NEAR_EDGE_S]
+            if any(edge <= t + took_s + NEAR_EDGE_S for edge in self._edges):
+                event["answered_s"] = self._response_times_s(sample, nodes)
+        if hosts := sample.get("hosts"):
+            event["hosts"] = {host: at and round(t + at - sample["at"], 6) for host, at in hosts.items()}
         self._add_logged_values(event)
         self._add_unchained_heights(event)
         changed_processes = sample.get("processes") or {}
@@ -151,6 +159,21 @@ class Sampler:
                     is_block_list = len(points) > 1 and query.requested_height is None
                     if is_block_list and (differences := self._unchained_detectors[fact].check(points)):
                         sample.setdefault("unchained", {}).setdefault(fact, []).extend(differences)
+
+    def add_edges(self, times: Iterable[float | None]) -> None:
+        """Note times at which a fault or a process begins or ends."""
+        self._edges += {t for t in times if t is not None}.difference(self._edges)
+
+    def _response_times_s(
+        self, sample: Mapping[str, Any], entries: Mapping[str, NodeEntry]
+    ) -> dict[str, float]:
+        """Return the time from a round's start to the last changed response of each node that has one."""
+        stamps, times_s = sample.get("stamps", {}), {}
+        for name in entries:
+            keys = stamps.keys() & {query.definition.key for query in self.records[name].queries}
+            if keys and (last := max(stamps[key] for key in keys)) >= sample["at"]:
+                times_s[name] = round(last - sample["at"], 4)
+        return times_s
 
     def restarted(self, node: str, t: float) -> None:
         """Note a restart. Both the agent and the process table may report the same one."""

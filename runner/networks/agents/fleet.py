@@ -75,6 +75,7 @@ class Fleet:
         """A lock that keeps nodes from changing hosts while desired states are split and sent."""
         self._changes = ChangeTracker()
         self._sample_merger: routing.SampleMerger | None = None
+        self._sample_s = 0.5
         self._heartbeats = Heartbeats()
         self._node_by_query_key: dict[str, str] = {}
         """Key of a polled query → the queried node."""
@@ -317,7 +318,7 @@ class Fleet:
         if do == "watch":
             self._heartbeats = Heartbeats()
         elif do == "observe":
-            self._sample_merger = None
+            self._sample_merger, self._sample_s = None, fields.get("every") or self._sample_s
 
     def _request(self, do: str, fields: Mapping[str, Any], options: Mapping[str, Any]) -> Any:
         """Split a request among the hosts, send the parts, and merge the replies. Raises LinkError.
@@ -456,7 +457,9 @@ class Fleet:
         decoded = event if self._grpc is None else self._grpc.decode(event)
         with self._lock:
             if self._sample_merger is None:
-                self._sample_merger = routing.SampleMerger(list(self._hosts), self._node_order())
+                self._sample_merger = routing.SampleMerger(
+                    list(self._hosts), self._node_order(), self._sample_s
+                )
             samples = self._sample_merger.take(host.name, decoded)
         for sample in samples:
             self.has_indirect_connections |= "indirect" in (sample.get("sockets") or ())

@@ -7,8 +7,9 @@ all others. Partitions and link conditions involve both kinds, so every host rec
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from math import inf
 from typing import Any
 
 from faults.conditions.condition import node_condition_kinds
@@ -17,7 +18,9 @@ from runner.networks.agents.heartbeats import KNOWN_AFTER_S
 HostOf = Callable[[str], str]
 Reply = Mapping[str, Any]
 LATE_S = 2.0
-"""The lag beyond which a sample counts as buffered, given that all hosts sample simultaneously."""
+"""How long a round waits for a host's sample."""
+SAME_ROUND = 0.6
+"""The fraction of the sampling interval within which the hosts' samples of one round begin."""
 CHANGES = ("bodies", "stamps", "processes", "born", "resources")
 """Per-node sample fields that are sent only when they change."""
 BY_QUERY_KEY = ("heights", "amend")
@@ -409,52 +412,61 @@ def _merge_per_node_fields(samples: Iterable[Mapping[str, Any]]) -> dict[str, An
 class SampleMerger:
     """Merges the hosts' samples into one sample per round.
 
-    A host without a sample is omitted from the round, and its nodes count as not having responded yet. Merged
-    samples contain no reachability data: that comes from heartbeats, and ``swept`` is its timestamp.
+    A round waits up to ``LATE_S`` for a host, which is then left out until it has caught up. Its samples from
+    that time are dropped, so that period stays unknown, but their changes carry over to its next sample.
 
-    Samples that a host buffered during a disconnect arrive after newer samples from other hosts. They are
-    dropped, so that period stays unknown, but their changes carry over to the next sample.
+    Merged samples contain no reachability data: that comes from heartbeats, and ``swept`` is its timestamp.
     """
 
-    def __init__(self, hosts: Sequence[str], order: Sequence[str]) -> None:
-        self._hosts, self._order = tuple(hosts), tuple(order)
-        self._waiting: dict[str, Mapping[str, Any]] = {}
+    def __init__(self, hosts: Sequence[str], order: Sequence[str], every_s: float = 0.5) -> None:
+        self._hosts, self._order, self._spread_s = tuple(hosts), tuple(order), SAME_ROUND * every_s
+        self._queues: dict[str, deque[Mapping[str, Any]]] = {host: deque() for host in hosts}
+        self._awaited = set(hosts)
         self._sockets: dict[str, Mapping[str, Any]] = {}
         """Host → its latest connection table."""
         self._late_changes: dict[str, Mapping[str, Any]] = {}
         """Host → the changes from its late samples."""
-        self._latest_at = float("-inf")
-        """The latest sample time received from any host."""
+        self._sampled_at: dict[str, float] = {}
+        self._latest_at = self._merged_until = -inf
 
     def take(self, host: str, sample: Mapping[str, Any]) -> list[dict[str, Any]]:
-        """Add a host's sample and return the merged samples that are now complete."""
+        """Add a host's sample and return the merged samples that are now complete, in time order."""
+        if len(self._hosts) == 1:
+            return [dict(sample)]
         sample = _with_changes(self._late_changes.pop(host, {}), sample)
-        # Drop a sample that lags far behind the other hosts, but keep its changes for the host's next sample.
-        if len(self._hosts) > 1 and sample["at"] < self._latest_at - LATE_S:
+        self._latest_at = max(self._latest_at, sample["at"])
+        if sample["at"] >= self._latest_at - LATE_S:
+            self._awaited.add(host)
+        if sample["at"] <= self._merged_until:
             self._late_changes[host] = sample
             return []
-        self._latest_at = max(self._latest_at, sample["at"])
-        # A second sample from one host closes the round without the hosts that are still missing.
-        complete = [self._merge_round()] if host in self._waiting else []
-        self._waiting[host] = sample
-        if len(self._waiting) == len(self._hosts):
-            complete.append(self._merge_round())
-        return complete
+        self._queues.setdefault(host, deque()).append(sample)
+        return [self._merge_round(samples) for samples in iter(self._pop_round, {})]
 
-    def _merge_round(self) -> dict[str, Any]:
-        """Merge the waiting samples into one, and begin a new round."""
-        samples, self._waiting = self._waiting, {}
-        if len(self._hosts) == 1:
-            return dict(samples[self._hosts[0]])
+    def _pop_round(self) -> dict[str, Mapping[str, Any]]:
+        """Remove and return the samples of the oldest round by host; none while a host is awaited."""
+        oldest = {host: queue[0]["at"] for host, queue in self._queues.items() if queue}
+        began = min(oldest.values(), default=inf)
+        if not oldest or (self._awaited - oldest.keys() and self._latest_at - began <= LATE_S):
+            return {}
+        self._awaited, until = set(oldest), began + self._spread_s
+        samples = {host: self._queues[host].popleft() for host, at in oldest.items() if at <= until}
+        self._merged_until = began if len(samples) == len(self._hosts) else until
+        return samples
+
+    def _merge_round(self, samples: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+        """Merge a round. It lasts from its first query to its last response, so no report looks newer."""
         merged = _merge_per_node_fields(samples.values())
-        merged["at"] = max(host_sample["at"] for host_sample in samples.values())
+        times = {host: sample["at"] for host, sample in samples.items()}
+        self._sampled_at |= times
+        merged["at"], merged["hosts"] = min(times.values()), {host: times.get(host) for host in self._hosts}
         # ``swept`` is the time up to which reachability is known from heartbeats.
         merged["swept"] = merged["at"] - KNOWN_AFTER_S
-        merged["took_s"] = max(host_sample.get("took_s", 0.0) for host_sample in samples.values())
+        merged["took_s"] = max(one["at"] + one.get("took_s", 0.0) for one in samples.values()) - merged["at"]
         # ``unread_s`` is the time since a host's connection table could last be read.
-        if unread_times := [
-            host_sample["unread_s"] for host_sample in samples.values() if "unread_s" in host_sample
-        ]:
+        unread_times = [sample["unread_s"] for sample in samples.values() if "unread_s" in sample]
+        unread_times += [merged["at"] - at for host, at in self._sampled_at.items() if host not in samples]
+        if unread_times:
             merged["unread_s"] = max(unread_times)
         # Hosts send their connection table only when it changes. The graph needs one from every host.
         changed_tables = {

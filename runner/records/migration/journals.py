@@ -1,4 +1,4 @@
-"""Upgrades the events of a journal whose header has no ``revision``."""
+"""Upgrades the events of a journal with an earlier ``revision``, or none."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
-REVISION = 1
+REVISION = 2
 """The ``revision`` that this version writes. Raise it when a new field needs an upgrade."""
 SAME_S = 0.02
 BEATS_S = 0.8
@@ -33,17 +33,17 @@ OWN_LIMITS = ("too large", "status 429")
 
 
 def upgrade(events: Iterable[_Record]) -> Iterator[Any]:
-    """Yield a journal's events in the current format. A damaged event is left for the judge to report.
-
-    A journal is already current if its ``run`` header has a ``revision``.
-    """
-    scans, is_current = ScanTimes(), False
+    """Yield a journal's events in the current format. A damaged event is left for the judge to report."""
+    scans, responses, revision = ScanTimes(), ResponseTimes(), 0
     for event in events:
-        changes = None
-        if not is_current:
-            with suppress(KeyError, TypeError, ValueError, AttributeError):
-                is_current = event["event"] == "run" and "revision" in event
-                changes = _changes(event, scans)
+        changes: dict[str, Any] = {}
+        if revision < REVISION:
+            with suppress(KeyError, TypeError, ValueError, AttributeError, OverflowError):
+                if event["event"] == "run":
+                    revision = int(event.get("revision", 0))
+                if not revision:
+                    changes |= _changes(event, scans)
+                changes |= responses.changes(event)
         yield {**event, **changes} if changes else event
 
 
@@ -154,3 +154,20 @@ class ScanTimes:
                 scan_time = t - BEATS_S
             self._known = [*self._known[-7:], (scan_time, reach)]  # remember the last eight results
         return scan_time
+
+
+class ResponseTimes:
+    """Derives ``answered_s`` for a sample without a duration, which lasted until the events ahead of it."""
+
+    def __init__(self) -> None:
+        self._running_from: dict[str, float] = {}
+
+    def changes(self, event: _Record) -> _Record:
+        """Return the fields to add to an event."""
+        if event["event"] in ("started", "resumed") and event.get("why") != "first":
+            self._running_from[event["node"]] = event["t"]
+        if event["event"] != "sample":
+            return {}
+        times_s = {node: t - event["t"] + SAME_S for node, t in self._running_from.items() if t > event["t"]}
+        self._running_from = {}
+        return {"answered_s": times_s} if times_s and "took_s" not in event else {}

@@ -163,18 +163,24 @@ def test_host_samples_of_one_round_are_merged():
     assert samples.take("east", sample(1.0, {"a": True}, reach=None)) == []
     (one,) = samples.take("west", sample(1.2, {"c": False}))
     assert one["answers"] == {"a": True, "c": False}
-    assert one["at"] == 1.2
+    assert (one["at"], one["hosts"]) == (1.0, {"east": 1.0, "west": 1.2})
     assert one["reach"] is None
     assert one["swept"] < 1.0, "the heartbeat data is older"
 
 
-def test_silent_host_does_not_block_the_samples_of_other_hosts():
+def test_silent_host_delays_the_samples_of_other_hosts_only_once():
     samples = SampleMerger(["east", "west"], NAMES)
-    samples.take("east", sample(1.0, {"a": True}))
-    (one,) = samples.take("east", sample(2.0, {"a": True}))
-    assert one["answers"] == {"a": True}
-    (two,) = samples.take("west", sample(2.1, {"c": True}))
-    assert two["answers"] == {"a": True, "c": True}
+    merged = [samples.take("east", sample(at, {"a": True})) for at in (1.0, 2.0, 3.5, 4.0)]
+    assert [[one["at"] for one in part] for part in merged] == [[], [], [1.0, 2.0, 3.5], [4.0]]
+    assert merged[-1][0]["hosts"] == {"east": 4.0, "west": None}
+
+
+def test_samples_of_a_late_host_join_their_own_rounds():
+    samples, times = SampleMerger(["east", "west"], NAMES), (1.0, 1.5, 2.0)
+    merged = [
+        one for host in ("east", "west") for at in times for one in samples.take(host, sample(at, {host: at}))
+    ]
+    assert [(one["at"], one["answers"]) for one in merged] == [(at, {"east": at, "west": at}) for at in times]
 
 
 def test_samples_buffered_by_an_unreachable_host_are_not_emitted_as_new():
@@ -183,8 +189,10 @@ def test_samples_buffered_by_an_unreachable_host_are_not_emitted_as_new():
         samples.take("east", sample(at, {"a": True}))
     assert samples.take("west", sample(2.0, {"c": True}, processes={"c": "run"})) == []
     assert samples.take("west", sample(2.5, {"c": True})) == []
-    (one,) = samples.take("west", sample(9.1, {"c": False}))
-    assert (one["at"], one["answers"], one["processes"]) == (9.1, {"a": True, "c": False}, {"c": "run"})
+    assert samples.take("west", sample(9.1, {"c": True})) == []
+    samples.take("east", sample(9.5, {"a": True}))
+    (one,) = samples.take("west", sample(9.6, {"c": False}))
+    assert (one["at"], one["answers"], one["processes"]) == (9.5, {"a": True, "c": False}, {"c": "run"})
 
 
 def test_merged_graph_is_complete_when_only_one_host_reports_a_change():
