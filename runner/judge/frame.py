@@ -50,8 +50,6 @@ class Frame:
 
     event_period: Span | None = None
     """The period in which forbidden events count, if it is wider than ``spans``."""
-    safe_from: float = field(default=inf, kw_only=True)
-    """The start of a step that has no ``during``, from which safety failures count in its ``after``."""
     caveats: tuple[str, ...] = ()
     """How the window is narrower than the expectation reads."""
     stall_s: float = 3.0

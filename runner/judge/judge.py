@@ -59,6 +59,8 @@ from runner.scenario.model import All, Expectation, Scenario, That
 from runner.scenario.standard_checks import RECOVERY, bind, standard_checks
 from runner.scenario.windows import HOLD_S, within_and_hold
 
+_CLOSING_EVENTS = frozenset(["sample", "missed", "audit", "heal", "anew", "end"])
+
 
 @dataclass
 class Case:
@@ -429,6 +431,7 @@ def view_of(
     reopened: float | None = None,
     occurrence: str = "",
     deadline: float = inf,
+    seam: float = inf,
 ) -> View:
     """Build the view on which predicates are evaluated: the history, as of the snapshot ``now``.
 
@@ -439,6 +442,7 @@ def view_of(
     - ``until``: the time up to which log lines and crashes count.
     - ``missing``: the fraction of the window in which gaps are excused.
     - ``deadline``: in an ``after`` window, the time by which a recovery must begin.
+    - ``seam``: in a ``during`` window, the time from which observations belong to the recovery.
 
     Three more apply to a ``during`` window, in which a flapping fault takes effect several times:
 
@@ -462,6 +466,7 @@ def view_of(
         missing=missing,
         reopened=reopened,
         deadline=deadline,
+        seam=seam,
     )
 
 
@@ -476,7 +481,8 @@ def _replay(
     windows = [window for case in cases for window in case.windows() if window.frame.spans]
     claims = [case.window for case in cases if case.window.frame.spans and case.window.phase != "before"]
     for number, event in enumerate(journal, 1):
-        for window in windows:
+        # A sample is journaled after the events that occurred while its responses were awaited.
+        for window in windows if event["event"] in _CLOSING_EVENTS else ():
             _finish_if_ended(window, event["t"], history, units)
         if event["event"] == "heal":  # the final heal is no fault
             _check_run_end(claims, history, units)
@@ -535,6 +541,7 @@ def _window_view(
         reopened=frame.reopened(now.t),
         occurrence=frame.occurrence,
         deadline=frame.deadline,
+        seam=frame.event_period[1] if frame.event_period and window.phase == "during" else inf,
     )
 
 

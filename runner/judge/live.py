@@ -34,6 +34,7 @@ from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.other_faults import EDGE_S, OtherFaults, other_faults
 from runner.judge.standard_frames import FaultGroup, fault_groups, in_effect_at, owed_recovery
 from runner.judge.state.history import History
+from runner.judge.state.node_life import BACK_OFF_S
 from runner.judge.state.occurrences import Event, Occurrence
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.connections.graph import adjacency
@@ -48,7 +49,7 @@ from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, 
 
 LATER_S = 1.0
 """The judge opens a window later if nodes are slow to start."""
-RESTART_S = 60.0
+RESTART_S = BACK_OFF_S
 """A start that comes this soon after a fault's end is the one that the fault has commanded."""
 STOP_REPORT_S = 10.0
 """The time after a stop timeout in which the agent reports the end of the stop."""

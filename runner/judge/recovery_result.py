@@ -8,7 +8,6 @@ from itertools import takewhile
 from runner.judge import doubts
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
-from runner.judge.expressions import is_safety
 from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.observed.visibility import exceeds_resolution
@@ -80,9 +79,6 @@ def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
     early_passes = (one.t for one in track.sample_results[:2] if one.answer is Answer.HELD)
     start = max([start, *first_checks.intersection(early_passes)])
     caveats = (*last_pass.caveats, *timing)
-    step_s = window.frame.opens - window.frame.safe_from
-    if step_s > window.frame.sample_s and track.is_irreversible and not is_safety(track.that):
-        caveats += (f"the {step_s:.1f} s of the step itself were not checked; 'always' would check them",)
     text = f"holds from {_when(window.frame, start)}"
     return Resolution(
         Answer.HELD, text, start=start, distance=0.0, coverage=last_pass.coverage, caveats=caveats

@@ -126,8 +126,17 @@ class Track:
                 self.counterexample = self.counterexample or self.sample_results[-1]
                 self.refuted_by |= nodes
         elif self.last.answer is Answer.VIOLATED and self.first_violated is None:
-            self.first_violated = view.now.t
+            self.first_violated = _dated(self.last, view)
         return self.last
+
+    def look_for_counterexample(self, view: View) -> Finding | None:
+        """Examine a sample that counts only for safety, and return its finding if that refutes the claim."""
+        finding = evaluate(self.that, view)
+        if not (nodes := refuting_nodes(self.that, finding, view)):
+            return None
+        self.counterexample = self.counterexample or SampleResult(view.now.t, finding)
+        self.refuted_by |= nodes
+        return finding
 
 
 class Window:
@@ -166,6 +175,8 @@ class Window:
             track for track in self.member_tracks if track.cumulative and track.since is not None
         ]
         """The members that also count events just before and after the sampled spans, until that is over."""
+        self._refutable = [one for one in self._sampled if is_safety(one.that) and not one.is_irreversible]
+        """The safety conditions that forget a counterexample, and so need the samples at the edges."""
         self._timing_only = timing_only
         self.forced_stops = [row for row in frame.excuses if row.scope == "damage"]
         self._fed_at = -inf
@@ -176,8 +187,7 @@ class Window:
     def _track(self, expression: That) -> Track:
         period = self.frame.event_period if counts_events(expression) else None
         cumulative = self.phase in ("during", "always") and is_cumulative(expression)
-        since = period and min(period[0], self.frame.safe_from if is_safety(expression) else inf)
-        return Track(expression, cumulative, since=since)
+        return Track(expression, cumulative, since=period and period[0])
 
     def tracks(self) -> list[Track]:
         """Return the result series of all conditions that must hold, with their conjunction first."""
@@ -222,8 +232,12 @@ class Window:
 
     def _is_at_edge(self, t: float) -> bool:
         """Return whether ``t`` lies outside the sampled spans, but still counts for forbidden events."""
-        period = self.frame.event_period if self._edge_tracks else None
-        return period is not None and period[0] <= t <= period[1] and not self.frame.covers(t)
+        period = self.frame.event_period if self._edge_tracks or self._refutable else None
+        return (
+            period is not None
+            and period[0] - self.frame.sample_s <= t <= period[1]
+            and not self.frame.covers(t)
+        )
 
     def _follows(self, t: float) -> bool:
         """Return whether a closed window needs more samples: for one condition, or a late recovery."""
@@ -243,10 +257,11 @@ class Window:
         self.memory, self.units = view.memory, view.units
         if self.phase == "after" and view.now.took_s:
             self.took_s[t] = view.now.took_s
-        if self._is_at_edge(t):
-            self._feed_cumulative(self._edge_tracks, view)
-        elif self.phase == "during" and any(t <= heal < t + view.now.took_s for heal in self.frame.heals):
-            return  # a response may show the state without the fault
+        spans_heal = self.phase == "during" and any(
+            t <= heal < t + view.now.took_s for heal in self.frame.heals
+        )
+        if spans_heal or self._is_at_edge(t):  # a response may show the state without the fault
+            self._feed_edge(view)
         # A sample up to the window's end counts even if a later event was journaled first and closed it.
         elif t <= self.end + EPSILON or not (self.finished or self.is_over(t)):
             self._feed_tracks(view)
@@ -258,6 +273,16 @@ class Window:
             ]
             for track, finding in self._feed_signals(t, findings, conjunction(applicable(findings))).items():
                 rules.append(track.later, t, finding)
+
+    def _feed_edge(self, view: View) -> None:
+        period, answered = self.frame.event_period, view.now.t + view.now.took_s
+        if period is None or answered < period[0]:
+            return
+        self._feed_cumulative(self._edge_tracks, view)
+        if answered < view.seam:
+            for track in self._refutable:
+                if finding := track.look_for_counterexample(replace(view, since=period[0])):
+                    self._record_nodes(view.now.t, finding)
 
     @staticmethod
     def _feed_cumulative(tracks: Iterable[Track], view: View) -> None:
@@ -433,3 +458,9 @@ def _per_node(track: Track, finding: Finding, view: View, nodes_if_unknown: tupl
         nodes = nodes_if_unknown if finding.answer is Answer.UNKNOWN else view.running()
         nodes = track.concerned(view, nodes)
     return finding._replace(nodes=dict.fromkeys(nodes, (finding.answer, finding.reason)))
+
+
+def _dated(finding: Finding, view: View) -> float:
+    """Return the time of a new violation: that of its event, unless earlier samples had allowed that."""
+    previous_sample, _ = view.memory.last_two_sample_times
+    return t if (t := finding.occurred_at) is not None and t > previous_sample else view.now.t

@@ -28,8 +28,6 @@ NOT_STEADY = (
     "check the nodes' logs, or raise 'within' of 'before: faults'",
 )
 CALL = "the call to expect()"
-EVENT_DATING_S = 0.1
-"""An event that is dated this close to a heal cannot be told from a reaction to the heal."""
 
 
 def frames_of(
@@ -395,10 +393,9 @@ def after_frame(
     own_faults = {proof.occurrence.name for proof in temporary}
     others = other_faults(index.occurrences.values(), own_faults, frame.opens, expectation.despite)
     # Forbidden events, such as crashes, count from the heal on, even before the window opens.
-    event_period = _healed_at(index, temporary, frame.opens), frame.closes
-    last = max((proof.occurrence for proof in temporary), key=lambda one: one.end or 0.0)
-    safe_from = last.start if last.kind == "request" or last.start == last.end else inf
-    return replace(frame, event_period=event_period, others=others, safe_from=safe_from)
+    last = max(temporary, key=lambda proof: proof.occurrence.end or 0.0)
+    events_from = last.occurrence.start if last.occurrence.is_single_action else _seam(index, last)
+    return replace(frame, event_period=(min(events_from, frame.opens), frame.closes), others=others)
 
 
 def _last_start(index: JournalIndex, proof: Proof) -> float:
@@ -417,22 +414,10 @@ def _opened_at(frame: Frame, opens: float, origin: str) -> Frame:
     return replace(frame, opens=opens, deadline=deadline, spans=((opens, watched_until),), origin=origin)
 
 
-def _healed_at(index: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
-    """Return when the last of these faults was removed, from which time forbidden events count.
-
-    A recovery window ``opens`` only when the fault's nodes run again, which can be after the removal. A crash
-    between those two times must not be missed.
-
-    The result is never later than ``opens``. An instantaneous fault has no removal, so it gives ``opens``.
-    """
-    last_fault = max(proofs, key=lambda proof: proof.occurrence.end or 0.0).occurrence
-    has_duration = not last_fault.outlasts_step and all(
-        interval.end is not None and interval.end > interval.start for interval in last_fault.intervals
-    )
-    if last_fault.end is None or not has_duration:
-        return opens
-    removal = index.model_timeline.near(last_fault.end)  # the state change that ended the fault
-    return min(opens, removal.done) if removal else opens
+def _seam(index: JournalIndex, proof: Proof) -> float:
+    """Return the instant at which a step's forbidden events pass from ``during`` to ``after``."""
+    heals = (end for _, end in _active_periods(index, proof))
+    return max(*heals, _last_restart_end(index, proof) or -inf)
 
 
 def _during(
@@ -445,7 +430,7 @@ def _during(
     parts = _active_periods(index, proof)
     if restarted_at := _last_restart_end(index, proof):
         parts[-1] = parts[-1][0], max(parts[-1][1], restarted_at)
-    first_start, last_end = min(start for start, _ in parts), max(end for _, end in parts)
+    first_start = min(start for start, _ in parts)
     active_periods, caveats = _covered_periods(expectation, index, occurrence, parts, rolls=rolls)
     spans, onsets = _sampled_spans(expectation, units, active_periods)
     if not spans:
@@ -457,9 +442,8 @@ def _during(
     is_delayed = events_from != onsets[0]
     if not is_delayed:
         commanded_times = (interval.commanded or interval.start for interval in proof.intervals)
-        events_from = min(first_start, *commanded_times)
-    # It ends just before the last heal, because a later event may be a reaction to that heal.
-    events_until = max(closes, last_end - EVENT_DATING_S, restarted_at or -inf)
+        injection = index.model_timeline.near(occurrence.start)
+        events_from = min(onsets[0], first_start, injection.at if injection else inf, *commanded_times)
     return Frame(
         occurrence.name,
         opens=opens,
@@ -470,7 +454,7 @@ def _during(
         spans=tuple(spans),
         onsets=tuple(onsets),
         heals=tuple(end for _, end in active_periods),
-        event_period=(events_from, events_until),
+        event_period=(events_from, _seam(index, proof)),
         caveats=caveats,
     )
 

@@ -16,6 +16,7 @@ from runner.judge.claims.process_age import first_sample_after, verify_new_proce
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, three_valued
 from runner.judge.findings.share import names
 from runner.judge.state.index import JournalIndex
+from runner.judge.state.node_life import BACK_OFF_S
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.records.events.evidence import ProcessesEvent
 from runner.records.events.nodes import LifeEvent
@@ -504,7 +505,16 @@ def _start_deadline(index: JournalIndex, node: str, due: float) -> float:
     if is_being_replaced:
         replacement_ends = (event["t"] for event in replacements if event["done"])
         due = next(replacement_ends, due)
-    return due + RESTART_S
+    # After the node's next fault, a start may be that fault's.
+    own = (
+        one
+        for fault in index.occurrences.values()
+        if fault.starts_processes
+        for one in fault.intervals
+        if node in _nodes(fault, one)
+    )
+    commands = (t for one in own for t in (one.start, one.end or inf) if t > due + LATE_S)
+    return max(due + RESTART_S, min(due + BACK_OFF_S, index.healing, *commands))
 
 
 def _reported_start(

@@ -7,7 +7,7 @@ observed since the fault, the outcome is pending while the run should wait, and 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from math import inf
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from runner.judge.findings.evidence import NodeEvidence, Observed
@@ -27,9 +27,13 @@ def is_in(view: View, node: str, states: Iterable[State]) -> bool:
     return any(view.now.t in view.memory.states.spans(node, state) for state in states)
 
 
-def last_restart(view: View, node: str, until: float = inf) -> float:
-    """Return the time of a node's last restart up to ``until``; -inf if there was none."""
-    return max((t for t in view.memory.restarts.get(node, ()) if t <= until), default=-inf)
+def is_catching_up(view: View, node: str, fact: str, *, is_behind: bool) -> bool:
+    """Return whether a new process still has time to regain its blocks. Each new peak renews that time."""
+    since = view.process(node).started
+    if is_behind:  # only a new peak is a rise, as a replay may start over for ever
+        reports = (one for one in view.memory.values(fact, node, since) if one[0] > since)
+        since, _ = max(reports, key=itemgetter(1), default=(since, 0))
+    return view.now.t < since + STARTUP_GRACE_S or is_in(view, node, STARTING)
 
 
 def owing(view: View, nodes: Iterable[str], exempt: Iterable[State] = STOPPED) -> dict[str, float]:
@@ -42,7 +46,7 @@ def owing(view: View, nodes: Iterable[str], exempt: Iterable[State] = STOPPED) -
     if not times:
         return {}
     last = max(times)
-    return {node: max(last, last_restart(view, node)) for node in nodes if not is_in(view, node, exempt)}
+    return {node: max(last, view.process(node).started) for node in nodes if not is_in(view, node, exempt)}
 
 
 def awaited(view: View, node: str, since: float, text: str, interval_s: float = 0.0) -> NodeEvidence:

@@ -47,6 +47,8 @@ class Instant:
     """The nodes that meet each ``where`` of the predicate."""
     deadline: float = float("inf")
     """In ``after``, the latest time at which a recovery may begin."""
+    seam: float = field(default=float("inf"), kw_only=True)
+    """In ``during``, the time from which observations belong to the recovery."""
 
     @property
     def sample_s(self) -> float:

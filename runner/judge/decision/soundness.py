@@ -80,6 +80,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         explained_by=evidence.explained_by,
         excess=None if view.negated else evidence.excess,
         is_leak=evidence.is_leak,
+        occurred_at=evidence.occurred_at,
     )
 
 

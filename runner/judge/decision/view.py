@@ -12,15 +12,14 @@ from faults.bounds import is_point, separator_hint
 from faults.fields import Targets, has_selector
 from faults.node_references import resolve_node_reference
 from runner.judge.decision import observations, time_alignment
+from runner.judge.decision.claimed_period import ClaimedPeriod
 from runner.judge.decision.instant import Instant
 from runner.judge.decision.targets import Roster
 from runner.judge.findings.evidence import NodeEvidence, Observed
-from runner.judge.findings.spans import NEVER
 from runner.judge.observed import branches
-from runner.judge.observed.node_states import State
+from runner.judge.observed.placement import Process
 from runner.judge.observed.reorgs import Depth
 from runner.judge.observed.snapshot import NodeView
-from runner.judge.observed.visibility import resolution_s
 
 
 @dataclass(frozen=True)
@@ -39,25 +38,36 @@ class View(Instant):
         took_effect_at = self.first_onset if first else self.onset
         return window_start if took_effect_at is None else took_effect_at + self.sample_s
 
-    def first_inside(self, node: str, fact: str, since: float) -> float:
-        """Return when a node's value of a fact first came from a poll that was sent after ``since``."""
-        return max(self.memory.visibility.first_current(node, fact, since), since + self.sample_s)
+    def claimed(self, node: str) -> ClaimedPeriod:
+        """Return the period that the window claims at a node."""
+        return ClaimedPeriod(self, node)
 
-    def opening_for(self, node: str) -> float:
-        """Return the earliest date of a node's response or log line that belongs to the window.
+    def last_before(self, node: str, edge: float) -> float:
+        """Return the date of a baseline: that up to which a node's reports certainly precede an edge."""
+        return self.memory.placement.last_before(node, edge)
 
-        A node that was paused until ``after`` opened answers the poll that was waiting, which is older.
-        """
-        stopped = self.memory.states.spans(node, State.STOPPED) if self.phase == "after" else NEVER
-        for start, _ in stopped.overlapping(self.since - self.sample_s / 2, self.since):
-            return min(self.since, max(start + self.sample_s, self.since - resolution_s(self.sample_s)))
-        return self.since
+    def first_after(self, node: str, fact: str, edge: float) -> float:
+        """Return the date of a witness: that from which a node's value certainly follows an edge."""
+        return self.memory.placement.first_after(node, fact, edge)
 
-    @cached_property
-    def last_start_command(self) -> float:
-        """When a fault last commanded the start of any node before the window opened."""
-        starts = (start for node in self.roster.names for start in self.memory.states.starts(node))
-        return max((start.commanded for start in starts if start.commanded <= self.since), default=-inf)
+    def first_answer(self, dates: Mapping[str, float]) -> float:
+        """Return the time by which one of several nodes' reports had certainly been made."""
+        first = min(dates.values())
+        return min(
+            self.memory.placement.answered(node, date) for node, date in dates.items() if date == first
+        )
+
+    def successors(self, node: str) -> list[Process]:
+        """Return the processes that have replaced a node's first one by now, in order."""
+        if node not in self.memory.restarts:
+            return []
+        answered = self.memory.placement.answered(node, self.now.t)
+        return [one for one in self.memory.placement.successors(node) if one.started <= answered]
+
+    def process(self, node: str, until: float = inf) -> Process:
+        """Return a node's latest process that started by ``until``."""
+        successors = reversed(self.memory.placement.successors(node))
+        return next((one for one in successors if one.started <= until), Process())
 
     def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
         """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer).
@@ -162,10 +172,10 @@ class View(Instant):
         )
 
     def _has_changed(self, node: str, fact: str) -> bool:
-        since = self.since + self.sample_s  # an earlier response can predate the stop
+        since = self.last_before(node, self.since)
         reports = (self.memory.series(fact).get(node), self.memory.texts.get(fact, {}).get(node))
         return any(
-            t > since and value is not None
+            t > self.since + self.sample_s and value is not None
             for series in reports
             if series
             for t, value in zip(series.times[-2:], series.values[-2:], strict=True)

@@ -140,6 +140,8 @@ class Evidence:
     excess: Excess | None = None
     is_leak: bool = False
     """Whether a failure is an amount above its limit. A disturbance explains that only while it lasts."""
+    occurred_at: float | None = None
+    """The time of the earliest event found, if events have a time of their own."""
 
 
 class Needs(NamedTuple):

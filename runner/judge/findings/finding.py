@@ -65,6 +65,7 @@ class Finding(NamedTuple):
     explained_by: tuple[frozenset[str], ...] = ()
     excess: Excess | None = None
     is_leak: bool = False
+    occurred_at: float | None = None
 
 
 # It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.

@@ -9,8 +9,9 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from math import inf, nextafter
+from math import inf
 from typing import Any, TypeVar
+from weakref import proxy
 
 from faults.fields import Bound
 from runner.judge.findings.evidence import Observed
@@ -21,6 +22,7 @@ from runner.judge.observed.confirmations import Confirmations
 from runner.judge.observed.layers import Layers
 from runner.judge.observed.log_index import LogIndex
 from runner.judge.observed.node_states import NodeStates
+from runner.judge.observed.placement import Placement
 from runner.judge.observed.process_index import ProcessIndex
 from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
 from runner.judge.observed.reorgs import Reorgs
@@ -162,14 +164,15 @@ class FactHistory:
         self.unfollowed: Mapping[str, str] = {}
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}
-        self.overlapping_polls: dict[float, float] = {}
-        """A restart's time → the date of the sample whose responses were still being collected then."""
+        self.placement = Placement(proxy(self))  # judging must create no reference cycle
         self.reorgs = Reorgs(self.restarts)
         self.states = NodeStates()
         self.down: dict[str, list[tuple[float, float | None]]] = {}
         """Node → the periods of ``states`` so far in which it owed no response. None: it has not ended."""
         self.faults: list[tuple[float, float]] = []
         """The start and end of each scheduled fault occurrence, in order."""
+        self.faults_with_starts: set[tuple[float, float]] = set()
+        """Those of ``faults`` that start processes."""
         self.graph_baselines: list[GraphBaseline] = []
         self.steady_samples: Sequence[Snapshot] | None = None
         self.samples_before_fault: Sequence[Snapshot] | None = None
@@ -426,14 +429,6 @@ class FactHistory:
         values: Mapping[str, Series[Any]] = {**self.series(fact), **self.texts.get(fact, {})}
         pairs.take(values, self.series(per))
         return pairs.ledger
-
-    def stop_before(self, node: str, restart: float) -> float:
-        """Return when the node went down for a restart."""
-        return max((t for t, _ in self.down.get(node, ()) if t <= restart), default=restart)
-
-    def before_start(self, restart: float) -> float:
-        """Return the latest date of a report that cannot have come from the restarted process."""
-        return nextafter(self.overlapping_polls.get(restart, restart), -inf)
 
     def was_down(self, node: str, since: float) -> bool:
         """Check whether the node was down, paused or starting at some time after ``since``."""

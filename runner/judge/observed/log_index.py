@@ -16,6 +16,8 @@ from runner.records.events.union import kinds
 
 _Event = RunEvent | LogEvent | LogReadEvent | LogGapEvent | UnreadEvent | EndEvent | ModelEvent | ClocksEvent
 LOG_EVENTS = frozenset(kinds(_Event))
+LINE_DATING_S = 0.25
+"""The precision with which a line is dated."""
 
 
 class Line(NamedTuple):

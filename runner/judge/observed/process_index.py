@@ -74,7 +74,7 @@ class ProcessIndex:
         self.is_torn_down = False
         """Whether the final heal has begun, whose stops are not judged."""
         self._awaiting_final_stop: set[str] = set()
-        self._started_at: dict[str, float] = {}
+        self.started_at: dict[str, float] = {}
         self._last_stop: dict[str, Stop] = {}
         self.deployment_exits: set[str] = set()
         """The nodes that exited during their deployment, and were restarted."""
@@ -118,7 +118,7 @@ class ProcessIndex:
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
             # The node was started, or was discovered (``place``) with running processes.
             self._stopped_by_fault_at.pop(event["node"], None)
-            self._started_at[event["node"]] = t
+            self.started_at[event["node"]] = t
             # The node runs again, so close its open period of being stopped.
             if spans := self._stopped.get(event["node"]):
                 stopped_at, stopped_until = spans[-1]
@@ -180,7 +180,7 @@ class ProcessIndex:
             self._last_stop.pop(node, None)
             begun = Stop.of(event)
             begun.is_final = node in self._awaiting_final_stop
-            begun.process_started = self._started_at.get(node, -inf)
+            begun.process_started = self.started_at.get(node, -inf)
             self._awaiting_final_stop.discard(node)
             if begun.is_final or not self.is_torn_down:
                 self.stops.append(self._last_stop.setdefault(node, begun))
@@ -296,6 +296,18 @@ class ProcessIndex:
         crashes = (crash for crash in self.crashes if crash.node == node and crash.t < since)
         # The crash that caused the stop may precede it slightly, if the program ran under a wrapper.
         return next((crash for crash in crashes if crash.t >= stop_times[0] - _SAME_CRASH_S), None)
+
+    def end_before(self, node: str, t: float) -> tuple[float, float]:
+        """Return when the process that a node lacked just before ``t`` was signalled, and when it had ended.
+
+        Both are ``t`` if no exit is known.
+        """
+        spans = self._stopped.get(node, ())
+        exited = max((start for start, end in spans if start <= t <= end + _SAME_CRASH_S), default=t)
+        for stop in reversed(self.stops):
+            if stop.node == node and stop.began <= exited <= stop.end + _SAME_CRASH_S < inf:
+                return stop.began, min(t, stop.end)
+        return exited, exited
 
     def was_stopped(self, node: str, t: float, slack_s: float) -> bool:
         """Check whether the node had exited by ``t``, and was not restarted more than ``slack_s`` before."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from math import inf
 
@@ -35,6 +35,8 @@ class Visibility:
         """Node that does not respond → the last sample before its silence."""
         self.polls: dict[str, dict[str, list[Span]]] = {}
         """Fact polled less often than the samples → node → the request and arrival time of each response."""
+        self.declared_s: dict[tuple[str, str], float] = {}
+        """Node and fact → its polling interval, which the extra polls at a restart do not shorten."""
         self._spans: dict[tuple[str, str], list[Span]] = {}
         self._lone_polls: dict[str, dict[str, Span]] = {}
         """Node → fact → its only poll before a silence, which dates the value until the next poll."""
@@ -105,13 +107,17 @@ class Visibility:
             return inf
         _, last_arrival = polls[-1]
         # A poll is overdue after ``LATE`` times the usual interval.
-        return last_arrival + LATE * _interval_s(polls)
+        return last_arrival + LATE * self._interval_s(node, fact)
 
     def poll_interval_s(self, fact: str) -> float:
         """Return the recent time between two polls of a fact; 0 if it comes with every sample."""
-        return max(
-            (_interval_s(polls) for polls in self.polls.get(fact, {}).values() if len(polls) > 1), default=0.0
-        )
+        return max((self._interval_s(node, fact) for node in self.polls.get(fact, ())), default=0.0)
+
+    def _interval_s(self, node: str, fact: str) -> float:
+        """Return the upper median of the last five intervals between responses, or the declared if longer."""
+        polls = self.polls[fact][node]
+        intervals = sorted([later[1] - earlier[1] for earlier, later in pairwise(polls[-6:])]) or [0.0]
+        return max(intervals[len(intervals) // 2], self.declared_s.get((node, fact), 0.0))
 
     def interruptions(self, node: str, fact: str) -> list[Span]:
         """Return the times in which a node's fact was unobserved for any reason, merged and in order."""
@@ -154,12 +160,6 @@ class Visibility:
             if start < since < end:
                 return end
         return since
-
-
-def _interval_s(polls: Sequence[Span]) -> float:
-    """Return the upper median of the last five intervals between the arrivals of these polls."""
-    intervals = sorted([later[1] - earlier[1] for earlier, later in pairwise(polls[-6:])])
-    return intervals[len(intervals) // 2]
 
 
 def subtract(span: Span, others: Iterable[Span]) -> Iterator[Span]:

@@ -193,6 +193,9 @@ class History(Timeline):
             (occurrence.start, inf if occurrence.end is None else occurrence.end)
             for occurrence in self.occurrences.values()
         )
+        self.memory.faults_with_starts = {
+            (one.start, one.end or inf) for one in self.occurrences.values() if one.starts_processes
+        }
         is_live_run = not self._has_full_index
         if is_live_run:
             # Workloads are compared with the period from the start of the experiment to its first fault.

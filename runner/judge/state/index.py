@@ -324,14 +324,16 @@ class JournalIndex(Timeline):
 
         A sample lists only the nodes whose process state or start time (``born``) has changed. The sample
         times are therefore stored once per host, and a node's ``ProcessSamples`` stores only its changes. A
-        sample that names a ``host`` covers only that host, and any other sample covers all hosts.
+        sample that names a ``host`` covers only that host, and any other those with a time in ``hosts``.
         """
         states, start_times = event.get("processes") or {}, event.get("born") or {}
         sampled_host = event.get("host")
+        changed, host_times = states.keys() | start_times.keys(), event.get("hosts", {})
+        with_news = {node.host for node in self.nodes if node.name in changed} if changed else ()
         for host, times in self._process_sample_times.items():
-            if sampled_host in (None, host):
-                times.append(t)
-        changed = states.keys() | start_times.keys()
+            read_at = host_times.get(host, t)
+            if sampled_host in (None, host) and (read_at is not None or host in with_news):
+                times.append(read_at or t)
         if not changed:
             return
         for node in self.nodes:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from itertools import pairwise
 from math import inf
 from typing import Literal, NamedTuple
 
@@ -28,6 +29,8 @@ Kind = Literal[
 """``revive`` starts a node that is down or absent, and ``stop`` takes it down. ``exit`` is a planned exit.
 ``stopping`` and ``stopped`` enclose a stop by a signal that the node can handle.
 """
+BACK_OFF_S = 360.0
+"""The longest delay of a start by the platform. That of Kubernetes grows to five minutes."""
 _OPENS_A_START = ("revive", "restart", "replace", "exit")
 
 
@@ -64,6 +67,9 @@ class _Attempt:
     responded: float = inf
     crashed: bool = False
     interrupted: float = inf
+    failed_to_start: bool = False
+    appeared: float = inf
+    """When a later attempt got the process that this one awaited."""
 
     def record(self, mark: Mark) -> None:
         t, kind = mark
@@ -75,6 +81,7 @@ class _Attempt:
             self.started, self.responded = t, inf
             self.exited = t if self.exited is None else self.exited
         elif kind == "crash":
+            self.failed_to_start |= self.started is None and self.exited is not None
             self.crashed |= self.ready == inf and self.exited is not None  # not the old process
             self.exited = t if self.exited is None else self.exited
         elif kind == "ready" and self.exited is not None:
@@ -89,11 +96,12 @@ class _Attempt:
 
     @property
     def began(self) -> float:
-        """A process that does not appear within the grace gets no second grace when it does."""
+        """A node is stopped while its platform delays the start. Without a process, it was due at once."""
         if self.is_replacing:
             return inf
-        in_time = self.started is not None and self.due <= self.started <= self.due + STARTUP_GRACE_S
-        return self.started if self.started is not None and in_time else self.due
+        appeared = self.appeared if self.started is None else self.started
+        limit_s = BACK_OFF_S if self.exited is not None and not self.failed_to_start else STARTUP_GRACE_S
+        return min(appeared, self.interrupted) if self.due <= appeared <= self.due + limit_s else self.due
 
 
 @dataclass(frozen=True)
@@ -151,6 +159,9 @@ def _attempts(marks: Iterable[Mark], down: Spans) -> list[_Attempt]:
                 attempts.append(current)
         if current:
             current.record(mark)
+    for later, earlier in pairwise(reversed(attempts)):
+        if earlier.responded == inf:
+            earlier.appeared = later.appeared if later.started is None else later.started
     return attempts
 
 

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from faults.bounds import is_point
 from faults.model import ClockCondition
 from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.node_states import State
+from runner.judge.observed.placement import Side
 from runner.judge.observed.sample_changes import Change
 from runner.judge.observed.snapshot import NodeView
 from runner.judge.observed.visibility import STARTUP_GRACE_S
@@ -65,6 +65,7 @@ class ParsedEntry(NamedTuple):
     """The facts that have appeared or disappeared."""
     confirms: bool
     fact_errors: Mapping[str, str] | None
+    every_s: Mapping[str, float] = NOTHING
 
     @classmethod
     def of(cls, before: Mapping[str, Any], entry: NodeEntry, *, key: bool) -> ParsedEntry:
@@ -130,6 +131,7 @@ class ParsedEntry(NamedTuple):
             toggled,
             confirms,
             entry.get("fact_errors"),
+            entry.get("every_s", NOTHING),
         )
 
 
@@ -183,8 +185,6 @@ class NodeTracker:
         """The last reported responsiveness of each node. Samples contain only changes."""
         self._usual_offsets: dict[str, float] = {}
         """Each node's clock offset at its first response, in seconds."""
-        self._last_poll = (-inf, -inf)
-        self._restarts_since_sample: list[float] = []
 
     # -- events
 
@@ -224,16 +224,6 @@ class NodeTracker:
         self._first_started.setdefault(event["node"], float(event["t"]))
         if event.get("why") != "first":
             self._memory.restarts.setdefault(event["node"], []).append(float(event["t"]))
-            self._restarts_since_sample.append(float(event["t"]))
-
-    def _record_overlapping_polls(self, event: SampleEvent) -> None:
-        """Record the restarts during this sample or the last. Either event can be journaled first."""
-        poll = event["t"], event["t"] + event.get("took_s", 0.0)
-        for restart in self._restarts_since_sample:
-            for sent_at, answered_at in (self._last_poll, poll):
-                if sent_at < restart <= answered_at:
-                    self._memory.overlapping_polls[restart] = sent_at
-        self._last_poll, self._restarts_since_sample = poll, []
 
     def replace(self, event: ReplaceEvent | HaltedEvent | StoppingEvent | StoppedEvent) -> None:
         """Record the replacement of a node's container, a planned halt or a stop."""
@@ -263,7 +253,7 @@ class NodeTracker:
         t, entries, names = float(event["t"]), event.get("nodes") or {}, tuple(names)
         clocks = self._recent_clock_faults(t)
         self._record_logged_values(t, event)
-        self._record_overlapping_polls(event)
+        self._memory.placement.record(t, event.get("took_s"), event.get("answered_s", NOTHING))
         # This runs for every node in every sample, so it avoids Python-level loops over the nodes.
         old = (
             list(map(before.__getitem__, names))
@@ -387,8 +377,12 @@ class NodeTracker:
         self._responsive[name] = answers
 
         # After a disk wipe, the node's earlier values no longer apply, so its history starts again.
-        if self._wiped and answers and self._has_lost_its_disk(name, t):
+        side = Side.BEFORE
+        if answers and name in self._wiped:
+            side = self._memory.placement.side_of_wipe(name, t, self._wiped[name])
+        if side is Side.AFTER:  # an ambiguous report is forgotten in turn
             del self._wiped[name]
+        if side is not Side.BEFORE:
             self._memory.forget(name)
             changes.append((name, _with_height(parsed.facts), parsed.points))
         elif parsed.is_new:
@@ -416,27 +410,15 @@ class NodeTracker:
         response = old.response if parsed.why is None else parsed.response
         return NodeView(name, old.status, answers, parsed.facts, reason, old.unready, response)
 
-    def _has_lost_its_disk(self, node: str, t: float) -> bool:
-        """Return whether a response at ``t`` is the first one after a wipe, not a late one from before it."""
-        if t <= self._wiped.get(node, inf):  # a sample can be journaled after a change that it precedes
-            return False
-        if self._has_restarted_since_wipe(node, t):
-            return True
-        # No start is recorded since the wipe, so the old process may have responded.
-        return not any(t in self._states.spans(node, state) for state in (State.STOPPING, State.STOPPED))
-
-    def _has_restarted_since_wipe(self, node: str, t: float) -> bool:
-        return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
-
     def _record_logged_values(self, t: float, event: SampleEvent) -> None:
         """Record the fact values that the sample at ``t`` took from the nodes' logs."""
         lines = event.get("logged") or {}
         # Skip a node from its restart after a wipe until its first response: the lines of its old process
-        # cannot be told from those of the new one. With ``t=inf``, a restart at any time counts.
+        # cannot be told from those of the new one.
         usable = {
             node: node_lines
             for node, node_lines in lines.items()
-            if not self._has_restarted_since_wipe(node, t=inf)
+            if max(self._memory.restarts.get(node, ()), default=-inf) < self._wiped.get(node, inf)
         }
         self._memory.record_logged(t, usable)
         for node, facts in (event.get("skipped") or {}).items():
@@ -445,6 +427,10 @@ class NodeTracker:
     def _record_fact_visibility(self, t: float, node: str, parsed: ParsedEntry) -> None:
         """Record when a node's facts were polled, and open or close their observation gaps."""
         visibility = self._memory.visibility
+        for fact, every_s in parsed.every_s.items():
+            visibility.declared_s[node, fact] = every_s
+            if fact == "head":
+                visibility.declared_s.setdefault((node, "height"), every_s)
         visibility.polled(t, node, parsed.requested)
         for fact in parsed.toggled:
             # A fact that disappeared is unobserved since the previous sample.

@@ -56,6 +56,19 @@ class Occurrence:
         return max(ends) if self.claims & {"started", "restarted"} else inf
 
     @property
+    def starts_processes(self) -> bool:
+        """Whether it starts new processes, at once or with its heal."""
+        return self.restarts_at_crash_point or bool(self.claims & {"down", "started", "restarted", "version"})
+
+    @property
+    def is_single_action(self) -> bool:
+        """Whether it acts once and has no heal, so that it has no ``during``."""
+        has_no_heal = self.outlasts_step or all(one.end == one.start for one in self.intervals)
+        return self.kind == "request" or (
+            has_no_heal and all(one.start == self.start for one in self.intervals)
+        )
+
+    @property
     def restarts_at_crash_point(self) -> bool:
         """Whether it restarts each target at a time that is not planned."""
         return "crash_pause" not in self.claims and bool(self.claims & {"crash_point", "log_crash"})

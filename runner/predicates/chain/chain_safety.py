@@ -487,19 +487,6 @@ def _group_by_hash_sequence(
     return nodes_by_hash_sequence
 
 
-def _is_in_window(view: View, decrease: Decrease) -> bool:
-    """Return whether a decrease of a fact at a node counts against the expectation's window.
-
-    It normally counts if it was seen after the window opened. But an ``after`` window opens only once all
-    restarted nodes respond again, and a node's first response may already show the decrease. So there, any
-    decrease also counts if the node restarted between the start of the fault and that decrease.
-    """
-    fault_start = view.begun
-    restarts = view.memory.restarts.get(decrease.node, ()) if view.phase == "after" else ()
-    has_restarted = any(fault_start <= t and view.memory.before_start(t) < decrease.t for t in restarts)
-    return decrease.t >= view.opening_for(decrease.node) or has_restarted
-
-
 class NeverBack(NodePredicate, name="never_back", short="fact"):
     """Checks monotonicity: ``fact`` never decreased at a target, and no reported block was replaced.
 
@@ -532,7 +519,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         }
         all_decreases = view.memory.decreases.get(self.fact, ())
         in_window = [
-            decrease for decrease in all_decreases if decrease.node in nodes and _is_in_window(view, decrease)
+            one for one in all_decreases if one.node in nodes and view.claimed(one.node).has_report(one.t)
         ]
         # A restarted node may go back to the last finalized block that it had stored.
         decreases = [decrease for decrease in in_window if not self._is_resumption(view, decrease)]
@@ -638,7 +625,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         """Return when the heights at the window's opening were known. An earlier poll may lack a block."""
         if view.phase != "after" or view.onset is not None:
             return view.effect(first=True)
-        return min((view.first_inside(node, "height", view.since) for node in view.running()), default=inf)
+        return min((view.first_after(node, "height", view.since) for node in view.running()), default=inf)
 
     def _counts_like_head(self, view: View) -> bool:
         """Return whether ``fact``, ``head`` and ``height`` have the same unit, as far as they declare one."""

@@ -7,11 +7,9 @@ from collections.abc import Iterable
 from functools import cached_property
 from itertools import islice, takewhile
 from math import inf
-from operator import itemgetter
 from typing import TYPE_CHECKING, ClassVar
 
 from runner.judge.decision import after_fault
-from runner.judge.decision.after_fault import last_restart
 from runner.judge.decision.baselines import fault_starts
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import parse_share
@@ -19,7 +17,6 @@ from runner.judge.observed.block_ledger import Ledger
 from runner.judge.observed.confirmations import Denial
 from runner.judge.observed.hashes import short
 from runner.judge.observed.snapshot import EMPTY
-from runner.judge.observed.visibility import STARTUP_GRACE_S
 from runner.predicates.chain.chain_safety import NO_HASH, no_points
 from runner.predicates.chain.stored_finality import lost_only_unstored
 from runner.predicates.node_predicate import FactField, NodePredicate
@@ -47,7 +44,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     A lower height, a replaced block or a block that the node now denies is a violation even if it is restored
     later, unless ``fact`` is ``head``. But a restarted or wiped node may catch up until the deadline. If
     there is none, or a later fault restarted the node, it may take 10 s, or longer while ``fact`` keeps
-    rising, and the run waits for it. A wiped node then has no limit.
+    rising, and the run waits for it. A wiped node that stays behind makes ``always`` unknown.
 
     A node that prunes old blocks, or was wiped, passes if it shares a later block with a node that returns
     the old one. A node does not count as pruning if it has returned a deeper and older block, unless it has
@@ -118,7 +115,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         """
         due = after_fault.owing(view, view.targets(self))
         if view.phase != "always":
-            due = {node: t for node in due if (t := last_restart(view, node, view.until)) >= view.begun}
+            due = {node: t for node in due if (t := view.process(node, view.until).started) >= view.begun}
         if not due or (prefixes := self._prefixes(view)) is None:
             return {}
         outcomes = {node: prefixes.debt(node, since) for node, since in due.items()}
@@ -153,14 +150,9 @@ class _Prefixes:
         return max((height for height in heights if height is not None), default=None)
 
     def _anchor_times(self, node: str) -> list[float]:
-        if node not in self._memory.restarts:
-            return self._fault_times[-1:]
-        # A restarted node may still have been catching up when the latest fault began.
-        starts = [(self._memory.before_start(restart), restart) for restart in self._memory.restarts[node]]
-        return [
-            next((before for before, restart in starts if before < t <= restart), t)
-            for t in self._fault_times
-        ]
+        # A new process may still have been catching up when the latest fault began.
+        edges = self._fault_times[-1:] if self._view.process(node).is_first else self._fault_times
+        return [self._view.last_before(node, edge) for edge in edges]
 
     def _reported(self, node: str, t: float) -> float | None:
         if (height := self._memory.number(self._fact, node, t)) is not None:
@@ -187,7 +179,11 @@ class _Prefixes:
         """Return a mismatch for each of the nodes that replaced a finalized block in the window."""
         if self._fact == "head" or not self._ledger.forked:
             return {}
-        changed = (node for node in nodes if self._decreased_after(node, self._view.since))
+        changed = (
+            node
+            for node in nodes
+            if self._decreased_after(node, self._view.last_before(node, self._view.since))
+        )
         return {node: mismatch for node in changed if (mismatch := self._replaced_block(node))}
 
     def is_permanent(self, node: str) -> bool:
@@ -197,22 +193,20 @@ class _Prefixes:
         if (former := self._former_height(node)) is None:
             lost = self._lost_block(node)
             return lost is not None and lost.restart is None
-        restart = last_restart(self._view, node)
-        reports = self._memory.values(self._fact, node, restart)
-        return restart == -inf or any(
-            t > restart and not isinstance(value, str) and value >= former for t, value in reports
+        process = self._view.process(node)
+        own = (
+            value
+            for t, value in self._memory.values(self._fact, node, process.started)
+            if t > process.started
         )
+        return process.is_first or any(not isinstance(value, str) and value >= former for value in own)
 
     def may_recover(self, node: str) -> bool:
         """Return whether a refuted node has restarted, and still has time to catch up."""
-        view, restart = self._view, last_restart(self._view, node)
-        if restart == -inf or self._height(node) is None or self.is_permanent(node):
+        if self._view.process(node).is_first or self._height(node) is None or self.is_permanent(node):
             return False
-        if self._former_height(node) is not None:
-            # Only a new peak is a rise, as a replay may start over for ever.
-            reports = (one for one in self._memory.values(self._fact, node, restart) if one[0] > restart)
-            restart, _ = max(reports, key=itemgetter(1), default=(restart, 0))
-        return view.now.t < restart + STARTUP_GRACE_S or after_fault.is_in(view, node, after_fault.STARTING)
+        is_behind = self._former_height(node) is not None
+        return after_fault.is_catching_up(self._view, node, self._fact, is_behind=is_behind)
 
     def _height(self, node: str) -> float | None:
         return self._memory.number(self._fact, node, self._view.now.t)
@@ -248,17 +242,18 @@ class _Prefixes:
         responses may precede the window's first sample.
         """
         view, ledger = self._view, self._ledger
-        is_lasting = self._fact != "head" and last_restart(view, node) >= view.begun
+        is_lasting = self._fact != "head" and view.process(node).started >= view.begun
         for height in ledger.forked:
             reports = ledger.reports[height]
-            first_reported = {digest: min(reporters.values()) for digest, reporters in reports.items()}
+            first_reported = {digest: view.first_answer(reporters) for digest, reporters in reports.items()}
             # Take the first fault after this height was first reported, or else the last fault.
             next_fault = bisect_left(self._fault_times, min(first_reported.values()))
             fault_start = self._fault_times[min(next_fault, len(self._fault_times) - 1)]
             old = {digest for digest, t in first_reported.items() if t <= fault_start}
             own = {ledger.latest.get(node, {}).get(height)}
             if is_lasting:
-                own |= {digest for digest in reports if reports[digest].get(node, -inf) >= view.begun}
+                before_fault = view.last_before(node, view.begun)
+                own |= {digest for digest in reports if reports[digest].get(node, -inf) > before_fault}
             new = sorted(digest for digest in own - old if digest is not None)
             # No sample from before the fault has this height, but the node's prefix had only one block there.
             if not old and len(new) > 1 and height <= (self.anchor(node) or -1):
@@ -270,7 +265,7 @@ class _Prefixes:
 
     def _counts_from(self, node: str) -> float:
         """Return the earliest time at which reading a pre-fault block again proves it intact."""
-        return max(self._view.span_start, self._fault_times[-1], last_restart(self._view, node))
+        return max(self._view.span_start, self._fault_times[-1], self._view.process(node).started)
 
     def _decreased_after(self, node: str, t: float) -> bool:
         newest_first = reversed(self._memory.decreases.get(self._fact, []))
@@ -285,7 +280,7 @@ class _Prefixes:
         view, anchor, tip = self._view, self.anchor(node), self._ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
-        if tip[0] >= anchor and self._ledger.reports[tip[0]][tip[1]][node] <= self._fault_times[-1]:
+        if tip[0] >= anchor and self._ledger.reports[tip[0]][tip[1]][node] <= self._anchor_times(node)[-1]:
             return True
         confirmed_until = self._intact_until(node, anchor)
         oldest_valid = max(self._counts_from(node), view.now.t - VALID_SAMPLES * view.sample_s)
@@ -337,7 +332,7 @@ class _Prefixes:
         is_always = view.phase == "always"
         series = self._memory.series(self._fact).get(node)
         if anchor is not None and series and series.times[0] > self._anchor_times(node)[-1]:
-            return None  # a wiped node has no prefix to keep
+            return self._debt_after_wipe(node, anchor) if is_always else None
         denials = [one for one in self._denied_anchors(node) if one.restart and one.restart <= view.until]
         is_confirmed = anchor is not None and self._intact_until(node, anchor) >= since
         # An ``after`` window has judged the restarts that opened it, unless a denial was still undecided.
@@ -350,7 +345,7 @@ class _Prefixes:
             outcome, text = refutation
             if self.may_recover(node):
                 return Observed.PENDING, text
-            is_in_window = self._fact != "head" and last_restart(view, node) <= view.until
+            is_in_window = self._fact != "head" and view.process(node).started <= view.until
             return outcome if is_in_window else Observed.GAP, text
         if denials:  # newer blocks will show whether the node prunes
             return Observed.PENDING, f"has lost or pruned its block at height {denials[0].block[0]}"
@@ -366,3 +361,12 @@ class _Prefixes:
         if outcome_now is None or (outcome_now[0] is Observed.MATCH and (was_asked or is_tip)):
             return None
         return after_fault.awaited(view, node, since, f"has not returned its earlier {self._fact} block")
+
+    def _debt_after_wipe(self, node: str, anchor: float) -> NodeEvidence | None:
+        """A wiped node has no prefix to keep, but its new one is unchecked until it is as long."""
+        height = self._memory.series(self._fact)[node].last() or 0.0
+        if height >= anchor:
+            return None
+        is_awaited = after_fault.is_catching_up(self._view, node, self._fact, is_behind=True)
+        text = f"has regained {self._fact} only up to {height:.15g} of {anchor:.15g} since its wipe"
+        return Observed.PENDING if is_awaited else Observed.GAP, text

@@ -354,7 +354,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             start = earliest
             # A value that is left over from an earlier poll would make an old rise look new.
             if self.gain and view.phase == "after" and values and (values.before(start) or 0) >= top:
-                start = view.first_inside(node, self.fact, start)  # only a node that lags catches up
+                start = view.first_after(node, self.fact, start)  # only a node that lags catches up
             elif node in stops and self.gain is None:
                 start = view.memory.visibility.first_current(node, self.fact, stops[node][-1][1])
             elif view.phase == "during" or view.onset is not None or (self.gain and node not in stops):
@@ -647,7 +647,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
             # Skip a value that is left over from an earlier poll.
             baseline_time = view.memory.visibility.first_current(node, self.fact, measure_from)
             if view.phase == "during" and not stall_is_failure:
-                baseline_time = max(baseline_time, view.first_inside(node, self.fact, window_start))
+                baseline_time = max(baseline_time, view.first_after(node, self.fact, window_start))
             own = series.get(node)
             values = highs[node] if own else None
             is_advancing = own and own is not values and own.unchanged_since() > baseline_time

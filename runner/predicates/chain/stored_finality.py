@@ -24,19 +24,19 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     """
     memory, declared = view.memory, view.memory.layers.of(node)
     checkpoint = fact.rpartition("_")[0]  # "finalized" for "finalized_slot"
-    restarts = [restart for restart in memory.restarts.get(node, ()) if since <= restart <= t]
+    new = [one for one in view.successors(node) if since <= one.started and one.predecessor_until < t]
     # ``fact`` must be the checkpoint's equivalent in the unit of ``head``, such as slots instead of epochs.
-    if not restarts or not checkpoint or declared.in_head_units(checkpoint) != fact:
+    if not new or not checkpoint or declared.in_head_units(checkpoint) != fact:
         return False
-    stored_height = _stored_height(view, node, fact, checkpoint, restarted_at=restarts[-1])
+    stored_height = _stored_height(view, node, fact, checkpoint, until=new[-1].predecessor_until)
     if stored_height is None:
         return False
     height_after_restart = memory.number(fact, node, t) or 0.0
     return height_after_restart >= stored_height
 
 
-def _stored_height(view: View, node: str, fact: str, checkpoint: str, restarted_at: float) -> int | None:
-    """Return the height of the last finalized block that a node had stored when it restarted.
+def _stored_height(view: View, node: str, fact: str, checkpoint: str, until: float) -> int | None:
+    """Return the height of the last finalized block that a node had stored by the date ``until``.
 
     A block counts as stored once the node has reported it in the fact ``checkpoint``, such as ``finalized``.
     That fact may count in epochs, while the result must be in the unit of ``fact``, such as
@@ -51,7 +51,7 @@ def _stored_height(view: View, node: str, fact: str, checkpoint: str, restarted_
         digest
         for reports_by_hash in checkpoints.reports.values()
         for digest, report_times in reports_by_hash.items()
-        if node in report_times and report_times[node] < restarted_at
+        if node in report_times and report_times[node] <= until
     }
     return max(
         (height for height, hashes in blocks.reports.items() if not stored_hashes.isdisjoint(hashes)),

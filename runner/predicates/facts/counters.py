@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from runner.judge.observed.time_series import COUNTER_SUFFIX
@@ -43,15 +42,14 @@ def hidden_count(view: View, node: str, fact: str) -> float:
     series = view.memory.series(fact).get(node) if fact.endswith(COUNTER_SUFFIX) else None
     if series is None:
         return 0.0
-    restarts = [t for t in view.memory.restarts.get(node, ()) if t > view.memory.first_fault]
-    falls = [fall.t for fall in view.memory.decreases.get(fact, ()) if fall.node == node]
+    processes = [one for one in view.successors(node) if one.started > view.memory.first_fault]
+    falls = [fall.t for fall in view.memory.decreases.get(fact, ()) if fall.node == node] if processes else []
     hidden = 0.0
-    for started, following in pairwise([*restarts, view.now.t]):
-        stopped_at, seen_at = view.memory.stop_before(node, started), view.first_inside(node, fact, started)
-        is_reported = seen_at <= following and series.at(seen_at) is not None
-        if is_reported and not any(stopped_at <= t <= seen_at for t in falls):
-            # The new process may answer a poll that is dated just before its start.
-            hidden += series.before(started - view.sample_s) or 0.0
+    for process, end in zip(processes, [*(one.started for one in processes[1:]), view.now.t], strict=False):
+        seen_at, stopped = view.first_after(node, fact, process.started), process.predecessor_stopped
+        is_reported = seen_at <= end and series.at(seen_at) is not None
+        if is_reported and not any(view.last_before(node, stopped) < t <= seen_at for t in falls):
+            hidden += series.before(process.predecessor_until) or 0.0
     return hidden
 
 

@@ -187,7 +187,7 @@ def value_of(view: View, node: str, fact: str) -> Any:
     view = view.of_layer(node)
     t, memory = view.now.t, view.memory
     if fact == "restarts":
-        return sum(restarted_at >= view.zero for restarted_at in memory.restarts.get(node, ()))
+        return sum(process.started >= view.zero for process in view.successors(node))
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
     if fact == "finality_age":

@@ -14,14 +14,10 @@ from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import ShareField, names
 from runner.judge.observed.log_index import Line, Loss
-from runner.judge.observed.planned_halts import DATING_S
 from runner.predicates.node_predicate import NodePredicate
 
-RESOLUTION_S = 0.25
-"""An expected line may precede its window by this much: nodes react before a fault is verified."""
 REPORT_LAG_S = 2.5
 """While a run is in progress, the latest report on a log may be this old."""
-_OVERWRITE_NOTICED_S = 1.0
 _NOT_READ = Gap("its log is not read", "set the node's 'log' to a regular file that the agent can read")
 _LOSSES = {
     "truncated": Gap(
@@ -98,7 +94,8 @@ class Log(NodePredicate, name="log", short="text"):
         nodes: dict[str, NodeEvidence] = {}
         matches, gaps = [], []
         for node in view.targets(self):
-            line_or_gap = self._search(view, node, since) or log_gap(view, node, self.pattern, since)
+            log_start = view.claimed(node).log_start
+            line_or_gap = self._search(view, node) or log_gap(view, node, self.pattern, log_start)
             if isinstance(line_or_gap, Line):
                 nodes[node] = Observed.MATCH, f"logged it at {view.at(line_or_gap.end)}"
                 matches.append(
@@ -110,7 +107,7 @@ class Log(NodePredicate, name="log", short="text"):
             else:
                 nodes[node] = Observed.MISMATCH, f"did not log {self.pattern!r}"
         without_match = [node for node, (outcome, _) in nodes.items() if outcome is Observed.MISMATCH]
-        _, earliest_match_text = min(matches, default=(inf, ""))
+        logged_at, earliest_match_text = min(matches, default=(None, ""))
         # The caveats concern the logs without a match, which are irrelevant once ``share: any`` is met.
         is_any_met = bool(matches) and self.share == "any"
         caveats = () if is_any_met else tuple(_caveats(view, self.pattern, without_match, since))
@@ -121,22 +118,14 @@ class Log(NodePredicate, name="log", short="text"):
             coverage=_coverage(view, list(nodes), gap_count=len(gaps)),
             remedy=gaps[0].remedy if gaps else "",
             caveats=caveats,
+            occurred_at=logged_at,
         )
 
-    def _search(self, view: View, node: str, since: float) -> Line | Gap | None:
-        """Return the node's first matching log line in the window that starts at ``since``, or None.
-
-        The time of a line is only known as an interval, from its ``start`` to its ``end``. If that interval
-        crosses an edge of the window, the line may have been written outside. If all matching lines are like
-        that, return a gap.
-        """
-        logs = view.memory.logs
-        search_start, accepted_from = self._earliest_times(view, node, since)
+    def _search(self, view: View, node: str) -> Line | Gap | None:
+        """Return the node's first matching line, or a gap if each may lie outside the window."""
         borderline, is_forbidden = None, view.negated or self.has_capped_share()
-        for line in logs.lines(node, self.pattern, search_start, view.until):
-            if is_forbidden and view.memory.processes.halts.includes(node, line.end, DATING_S):
-                continue  # an old version reports its planned halt as a failure
-            if accepted_from <= line.start and line.end <= view.until:
+        for line, is_certain in view.claimed(node).lines(self.pattern, is_forbidden=is_forbidden):
+            if is_certain:
                 return line
             borderline = borderline or line
         if borderline is None:
@@ -145,30 +134,6 @@ class Log(NodePredicate, name="log", short="text"):
             f"logged {borderline.text!r} {_between(view, borderline)}, which may be outside the window",
             "move the window's edge away from this line with 'within' or 'for'",
         )
-
-    def _earliest_times(self, view: View, node: str, since: float) -> tuple[float, float]:
-        """Return how far before the window's start, ``since``, a node's log line may count.
-
-        A node may log its reaction to a fault before Seatrial has verified the fault and opened the window.
-        So a line may be up to ``RESOLUTION_S`` early. This does not apply to a forbidden line. Nor does it
-        apply if the node also logged the line in the second before, because the line may then be routine.
-
-        The result has two times. The log is searched from the first. A line that is found is certain to count
-        only if it cannot have been written before the second.
-        """
-        if view.negated and view.phase == "after":  # a stop that has just ended belongs to the recovery
-            own = (stop for stop in view.memory.processes.graceful_stops if stop.node == node)
-            stops = (stop.began for stop in own if stop.began <= since <= stop.end + RESOLUTION_S)
-            began = min((t for t in stops if t >= view.begun - DATING_S), default=since)
-            return began, min(began - (DATING_S if began < since else 0.0), view.opening_for(node))
-        if view.negated:
-            return since, since
-        # A reaction cannot precede the start of the fault (``view.begun``).
-        reaction_start = max(since - RESOLUTION_S, min(since, view.begun))
-        previous_lines = view.memory.logs.lines(node, self.pattern, reaction_start - 1, reaction_start)
-        if any(line.end < reaction_start for line in previous_lines):
-            return since, since
-        return reaction_start, since - RESOLUTION_S
 
 
 def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
@@ -183,7 +148,7 @@ def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
         return Gap(f"its log was not searched for {pattern!r}", "run the scenario with this pattern")
     if node not in logs.read_until:
         return _NOT_READ
-    for loss in _losses(view, node, since):
+    for loss in view.claimed(node).log_losses(since):
         # A rotation by copytruncate ("copied") is only a caveat.
         if loss.cause != "copied" and loss.pattern in (None, pattern):
             gap = _LOSSES.get(loss.cause, _LOSSES["unreadable"])
@@ -199,29 +164,6 @@ def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
 
 def _between(view: View, span: Line | Loss) -> str:
     return f"between {span.start - view.zero:.2f} s and {span.end - view.zero:.2f} s"
-
-
-def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
-    """Yield the intervals of the window in which lines of a node's log may have been lost.
-
-    One kind of loss is harmless and is skipped: a start script that truncates the log of a stopped node. The
-    node wrote nothing after the log was last read, so no line was missed.
-    """
-    for loss in view.memory.logs.losses.get(node, ()):
-        if loss.end < since or loss.start > view.until:
-            continue
-        last_read_at, noticed_at = loss.start, loss.end
-        restarts = (t for t in view.memory.restarts.get(node, ()) if t >= last_read_at - RESOLUTION_S)
-        restarted_at = next(restarts, noticed_at)
-        # A late truncation may have another cause, and may have removed lines of the restarted node.
-        is_noticed_long_after_restart = noticed_at - restarted_at > _OVERWRITE_NOTICED_S
-        is_harmless_overwrite = (
-            not is_noticed_long_after_restart
-            and loss.cause == "truncated"
-            and view.memory.processes.was_stopped(node, last_read_at, RESOLUTION_S)
-        )
-        if not is_harmless_overwrite:
-            yield loss
 
 
 def _coverage(view: View, nodes: Sequence[str], *, gap_count: int) -> tuple[Coverage, ...]:
@@ -245,7 +187,9 @@ def _caveats(view: View, pattern: str, without_match: Sequence[str], since: floa
     elif empty := [node for node in without_match if not logs.bytes_read.get(node)]:
         yield f"{names(empty)} logged nothing at all; check that the output goes to the log that is read"
     copied = [
-        node for node in without_match if any(loss.cause == "copied" for loss in _losses(view, node, since))
+        node
+        for node in without_match
+        if any(loss.cause == "copied" for loss in view.claimed(node).log_losses(since))
     ]
     if copied:
         yield f"copytruncate on {names(copied)} discards lines written between the copy and the truncation"

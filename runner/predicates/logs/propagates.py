@@ -16,7 +16,8 @@ from runner.judge.findings.evidence import Coverage, Evidence, Gap
 from runner.judge.findings.share import ShareField, names, parse_share
 from runner.judge.observed.arrivals import ID_PATTERN_PREFIX, Message
 from runner.judge.observed.fact_history import FactHistory
-from runner.predicates.logs.log import RESOLUTION_S, log_gap, regular_expression
+from runner.judge.observed.log_index import LINE_DATING_S
+from runner.predicates.logs.log import log_gap, regular_expression
 from runner.predicates.node_predicate import NodePredicate
 
 _NO_MESSAGES = (
@@ -190,7 +191,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
                 if node not in unread and view.memory.logs.read_until.get(node, 0) >= deadline:
                     late_nodes.append(node)
             # Take the longest possible delay, but allow for the precision with which both lines are dated.
-            elif latest_arrival - message.earliest <= latency_s + 2 * RESOLUTION_S:
+            elif latest_arrival - message.earliest <= latency_s + 2 * LINE_DATING_S:
                 timely_count += 1
         return timely_count, late_nodes
 

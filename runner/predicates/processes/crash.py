@@ -97,6 +97,7 @@ class NoCrash(NodePredicate, name="no_crash"):
             caveats=tuple(caveats),
             distance=float(len(crashes)) if crashes or not slow else None,
             unit="crashes",
+            occurred_at=min((t for t, _, _ in failures), default=None),
             causes=tuple(Cause(output=crash.text) for crash in crashes[:1]),
             outages=NEVER if crashes else Spans((stop.began, stop.end) for stop in slow),
             allowed_s=limit_s if slow else 0.0,
@@ -105,19 +106,17 @@ class NoCrash(NodePredicate, name="no_crash"):
         )
 
 
-def _stops_count_from(view: View) -> float:
-    """A fault's stops belong to its recovery window, which opens only after them."""
-    return min(view.begun, view.since) if view.phase == "after" else view.since
-
-
 def _is_in_window(view: View, crash: Crash) -> bool:
-    return (_stops_count_from(view) if crash.in_stop else view.since) <= crash.t <= view.until
+    return view.claimed(crash.node).has_event(crash.t, ends_stop=crash.in_stop)
 
 
 def _stops(view: View) -> list[Stop]:
     """Return the graceful stops that ended in the window, or began in it and never ended."""
-    stops, since = view.memory.processes.graceful_stops, _stops_count_from(view)
-    return [stop for stop in stops if since <= (stop.end if stop.end < inf else stop.began) <= view.until]
+    return [
+        stop
+        for stop in view.memory.processes.graceful_stops
+        if view.claimed(stop.node).has_event(stop.end if stop.end < inf else stop.began, ends_stop=True)
+    ]
 
 
 def _exited_in_deployment(view: View, node: str) -> bool:

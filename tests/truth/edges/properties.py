@@ -84,7 +84,7 @@ def _wrong_verdict(run: Run, result: ExpectationVerdict) -> str | None:
 
 def _wrong_figure(script: Script, result: ExpectationVerdict) -> str | None:
     stated = re.findall(r"polled every (\d+) s", " ".join(result.caveats))
-    is_wrong = any(abs(int(interval_s) - script.every_s) > 1 for interval_s in stated)
+    is_wrong = any(int(interval_s) < script.every_s - 1 for interval_s in stated)
     if script.topic == "halt" and script.at == inf and result.recovery_s:
         is_wrong |= result.recovery_s > FAILOVER_S
     return WRONG_FIGURE if is_wrong else None

@@ -61,7 +61,7 @@ def seen_between(script: Script, responses: Sequence[Poll]) -> tuple[float, floa
         return script.at, inf
     # The samples of a host that is later than the resolution are dropped.
     dropped_s = script.lag_s if script.lag_s > 2 and script.node == "n3" else 0.0
-    if dropped_s and script.step == "wipe":
+    if dropped_s and script.at < script.ended + dropped_s:
         return script.at, inf
     if script.topic == "rewrite":
         return script.at, first.answered + dropped_s + REREAD_S

@@ -1,0 +1,125 @@
+"""Places observations before or after an edge: a stop, a start, a fault, a heal or a deadline.
+
+The history files a report under its *date*, the start of its sample. The node stated it at some instant up
+to its response. A report whose poll spans an edge is ambiguous, so it is never a baseline or a witness.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Mapping
+from enum import Enum
+from math import inf, nextafter
+from typing import NamedTuple, Protocol
+
+from runner.judge.observed.node_states import NodeStates, State
+from runner.judge.observed.process_index import ProcessIndex
+from runner.judge.observed.visibility import Visibility
+
+
+class Side(Enum):
+    """Where an observation lies, relative to an edge."""
+
+    BEFORE = "before"
+    AFTER = "after"
+    AMBIGUOUS = "ambiguous"
+
+
+def side_of(earliest: float, latest: float, edge: float, reaction_s: float = 0.0) -> Side:
+    """Place an interval. One that spans the edge, from at most ``reaction_s`` before it, counts as after."""
+    if latest < edge:
+        return Side.BEFORE
+    return Side.AFTER if earliest >= edge - reaction_s else Side.AMBIGUOUS
+
+
+class Process(NamedTuple):
+    """One of a node's successive processes. The first has no times."""
+
+    started: float = -inf
+    predecessor_stopped: float = -inf
+    predecessor_exited: float = -inf
+    predecessor_until: float = -inf
+    """The last date of a report that is certainly from an earlier process."""
+
+    @property
+    def is_first(self) -> bool:
+        """Whether it has no predecessor."""
+        return self.started == -inf
+
+
+class _Run(Protocol):
+    sample_s: float
+    states: NodeStates
+    processes: ProcessIndex
+    visibility: Visibility
+    restarts: dict[str, list[float]]
+
+
+class Placement:
+    """The interval and the process of each report so far."""
+
+    def __init__(self, run: _Run) -> None:
+        self._run = run
+        self._dates: list[float] = []
+        self._durations_s: dict[float, tuple[float | None, Mapping[str, float]]] = {}
+        self._successors: dict[tuple[str, float], Process] = {}
+
+    def record(self, date: float, took_s: float | None, answered_s: Mapping[str, float]) -> None:
+        """Record how long a sample's responses took: at most, and at the nodes for which that is known."""
+        self._dates.insert(bisect_right(self._dates, date), date)
+        self._durations_s[date] = took_s, answered_s
+
+    def answered(self, node: str, date: float) -> float:
+        """Return the end of the interval of a node's report."""
+        took_s, by_node = self._durations_s.get(date, (0.0, {}))
+        if (own_s := by_node.get(node, took_s)) is not None:
+            return date + own_s
+        resumed = self.runs_from(node, date)  # a paused node answers the waiting poll as it resumes
+        return resumed if resumed < date + self._run.sample_s else date
+
+    def runs_from(self, node: str, t: float) -> float:
+        """Return the earliest time, from ``t`` on, at which a node can have responded or logged."""
+        stops = self._run.states.spans(node, State.STOPPED).overlapping(t, t)
+        return max((end for start, end in stops if t > start + self._run.sample_s), default=t)
+
+    def last_before(self, node: str, edge: float) -> float:
+        """Return the date up to which a node's reports certainly precede an edge."""
+        latest = bisect_right(self._dates, edge) - 1
+        if latest >= 0 and self.answered(node, self._dates[latest]) >= edge:
+            return nextafter(self._dates[latest], -inf)
+        return edge
+
+    def first_after(self, node: str, fact: str, edge: float) -> float:
+        """Return the date from which a node's value of a fact certainly follows an edge; inf if not yet."""
+        following = bisect_left(self._dates, edge)
+        polled = self._run.visibility.first_current(node, fact, edge)
+        return max(polled, edge + self._run.sample_s, *self._dates[following : following + 1])
+
+    def successors(self, node: str) -> list[Process]:
+        """Return a node's processes after its first, in order."""
+        return [self._successor(node, started) for started in self._run.restarts.get(node, ())]
+
+    def _successor(self, node: str, started: float) -> Process:
+        if known := self._successors.get((node, started)):
+            return known
+        # A start may be noticed late, so the exit bounds the old process's reports.
+        stopped, exited = self._run.processes.end_before(node, started)
+        process = Process(started, stopped, exited, self.last_before(node, exited))
+        if self._dates and self._dates[-1] > started:
+            self._successors[node, started] = process
+        return process
+
+    def side_of_wipe(self, node: str, date: float, commanded: float) -> Side:
+        """Place a node's response relative to the loss of its disk."""
+        run, answered = self._run, self.answered(node, date)
+
+        def is_replaced(t: float) -> bool:
+            if any(commanded <= started <= t for started in run.restarts.get(node, ())):
+                return True
+            states = State.STOPPING, State.STOPPED
+            return t > commanded and not any(t in run.states.spans(node, state) for state in states)
+
+        if is_replaced(date):
+            return Side.AFTER
+        has_exited = commanded <= run.processes.end_before(node, answered)[1] < answered
+        return Side.AMBIGUOUS if has_exited or is_replaced(answered) else Side.BEFORE

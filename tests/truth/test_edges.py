@@ -1,0 +1,54 @@
+"""A fixed subset of the runs in continuous time."""
+
+from dataclasses import replace
+from math import inf
+
+import pytest
+
+from tests.truth.edges.properties import simulate
+from tests.truth.edges.scripts import NODES, Script
+from tests.truth.tally import edge_seeds
+
+FAST, SLOW = dict.fromkeys(NODES, 0.004), dict.fromkeys(NODES, 0.44)
+BASE = Script(0, "rollback", "kill", 3.1, FAST, {"n1": 0.1, "n2": 0.1, "n3": 2.0}, 0.01, 0.0, 0.5, 0.0)
+CASES = {
+    "crash just before the heal": ({"topic": "crash", "at": 6.97}, {"during", "always"}),
+    "line across the heal": ({"topic": "line", "at": 6.99, "zero": 3.12}, {"after", "always"}),
+    "line in a request": ({"topic": "line", "step": "leave", "at": 2.0}, {"after", "always"}),
+    "crash of an early batch": ({"topic": "crash", "step": "roll", "at": 2.0}, {"during", "after", "always"}),
+    "late id of an early batch": (
+        {"topic": "change", "step": "roll", "at": 2.5},
+        {"during", "after", "always"},
+    ),
+    "start-up line of an early node": ({"topic": "banner", "step": "restart two"}, set()),
+    "back-off": ({"step": "restart", "back_off_s": 40.0}, set()),
+    "late host": ({"step": "pause", "lag_s": 1.5, "seed": 4}, set()),
+    **{f"poll across a wipe {n}": ({"step": "wipe", "poll_s": SLOW, "seed": n}, set()) for n in range(3)},
+}
+
+
+@pytest.mark.parametrize(("fields", "violated"), CASES.values(), ids=CASES)
+def test_a_defect_fails_exactly_the_windows_that_claim_it(fields, violated):
+    verdict = simulate(replace(BASE, **fields)).verdict
+    assert verdict.verdict == ("violated" if violated else "held")
+    failed = {one.phase: one.verdict for one in verdict.expectations if one.verdict != "held"}
+    assert failed == dict.fromkeys(violated, "violated")
+
+
+@pytest.mark.parametrize(("at", "verdict"), [(1.0, "inconclusive"), (inf, "held")])
+def test_a_wiped_node_must_regain_its_prefix(at, verdict):
+    assert simulate(replace(BASE, topic="stuck", step="wipe", node="n3", at=at)).verdict.verdict == verdict
+
+
+def test_the_extra_poll_at_a_restart_does_not_shorten_the_stated_interval():
+    always, _ = simulate(replace(BASE, step="restart", every_s=30)).verdict.expectations
+    assert any("30 s" in caveat for caveat in always.caveats)
+
+
+def test_a_crash_is_dated_by_its_own_time():
+    always, *_ = simulate(replace(BASE, topic="crash", at=4.17)).verdict.expectations
+    assert always.failed_s == pytest.approx(4.17)
+
+
+def test_random_runs_break_no_property():
+    assert edge_seeds(range(100)).failures == []
