@@ -188,7 +188,7 @@ def explains_history(window: Window, track: Track, finding: Finding) -> bool:
         changes = [
             t
             for node in window.nodes
-            for (_, old), (t, new) in pairwise(window.memory.values(fact, node, frame.opens))
+            for (_, old), (t, new) in pairwise(window.memory.values(fact, node, track.since or frame.opens))
             if old != new and t <= window.end
         ]
         seen_in = doubt.grow(0.0, window.memory.visibility.poll_interval_s(fact))

@@ -139,7 +139,7 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
             return unobserved
         failed_at = track.first_violated if track.is_irreversible else None
         first = SampleResult(failed_at or min(frame.closes, window.end), finding)
-        result = Resolution(
+        return Resolution(
             Answer.VIOLATED,
             _timed_reason(window, first),
             distance=finding.distance,
@@ -147,8 +147,6 @@ def _resolve_cumulative(window: Window, track: Track) -> Resolution:
             caveats=finding.caveats,
             failed_at=_failure_time(first),
         )
-        is_doubted = doubts.explains_history(window, track, finding)
-        return doubts.excused(result, window, window.onset, window.end) if is_doubted else result
     if frame.cut_short:
         return window.incomplete()
     if finding.answer is not Answer.HELD:

@@ -49,8 +49,6 @@ from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, 
 
 LATER_S = 1.0
 """The judge opens a window later if nodes are slow to start."""
-RESTART_S = BACK_OFF_S
-"""A start that comes this soon after a fault's end is the one that the fault has commanded."""
 STOP_REPORT_S = 10.0
 """The time after a stop timeout in which the agent reports the end of the stop."""
 
@@ -216,7 +214,7 @@ class LiveJudge:
             starts = (
                 min((t for t in restarts.get(node, ()) if t > last.end), default=-inf) for node in targets
             )
-            last.end = max([last.end, *(t for t in starts if t < last.end + RESTART_S)])
+            last.end = max([last.end, *(t for t in starts if t < last.end + BACK_OFF_S)])
         return groups
 
     def _standard_tracker(self, expectation: Expectation, groups: list[FaultGroup]) -> LiveRecovery | None:

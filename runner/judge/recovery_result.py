@@ -22,9 +22,7 @@ def resolve_recovery(window: Window, track: Track) -> Resolution:
     """Decide whether one condition of an ``after`` expectation recovered by its deadline."""
     frame = window.frame
     if forbidden := track.counterexample or _forbidden_event(track):
-        result = _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
-        is_doubted = not track.counterexample and doubts.explains_history(window, track, forbidden.finding)
-        return doubts.excused(result, window, frame.opens, forbidden.t) if is_doubted else result
+        return _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
     evaluation = doubts.evaluation_of(window, track)
     answer = evaluation.recovers()
     if answer is Answer.HELD:
@@ -210,7 +208,7 @@ def _violated(text: str, failure: SampleResult) -> Resolution:
 
 
 def _when(frame: Frame, t: float) -> str:
-    return f"{t - frame.opens:.1f} s after {_origin(frame)}"
+    return f"{abs(t - frame.opens):.1f} s {'before' if t < frame.opens - 0.05 else 'after'} {_origin(frame)}"
 
 
 def _origin(frame: Frame) -> str:

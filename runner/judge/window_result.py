@@ -25,7 +25,7 @@ def resolve(window: Window) -> Resolution:
         return unknown(frame.why_unknown, frame.remedy)
     is_recovery = window.phase == "after"
     resolve_track = resolve_recovery if is_recovery else resolve_invariant
-    results = [_unless_damage(window, track, resolve_track(window, track)) for track in window.tracks()]
+    results = [_unless_excused(window, track, resolve_track(window, track)) for track in window.tracks()]
     member_results = results[-len(window.member_tracks) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
     owed = [
@@ -51,13 +51,16 @@ def resolve(window: Window) -> Resolution:
     return _with_excuses(window, _with_evidence(window, resolution, member_results, caveats))
 
 
-def _unless_damage(window: Window, track: Track, result: Resolution) -> Resolution:
-    """Excuse a safety failure that forced stops explain. The evaluator does that for other failures."""
+def _unless_excused(window: Window, track: Track, result: Resolution) -> Resolution:
+    """Apply the excuses to a failure that stands, in any window. The evaluator does that for the others."""
     if track.counterexample:
         return _unless_forced(window, result, [frozenset([node]) for node in track.refuted_by])
-    if track.last and (track.cumulative or track.is_irreversible):
-        return _unless_forced(window, result, forced_stops.blamed(track.last))
-    return result
+    finding = track.last if track.cumulative or track.is_irreversible else None
+    if finding is None or result.answer is not Answer.VIOLATED:
+        return result
+    if finding.silent_since is None and doubts.explains_history(window, track, finding):
+        return doubts.excused(result, window, window.onset, result.failed_at or window.end)
+    return _unless_forced(window, result, forced_stops.blamed(finding))
 
 
 def _unless_forced(window: Window, result: Resolution, parts: Sequence[frozenset[str]]) -> Resolution:

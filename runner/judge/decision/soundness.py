@@ -155,6 +155,10 @@ def _allowing_for_grace(
     """
     if view.has_deadline or not view.memory.down:
         return nodes
+    if not view.now.in_grace and all(
+        nodes[name][0] is not Observed.GAP for name in view.memory.down if name in nodes
+    ):
+        return nodes
     by_node = {
         name: evidence
         for name, evidence in nodes.items()

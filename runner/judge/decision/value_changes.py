@@ -102,8 +102,13 @@ class ValueChanges:
         text = f"changed from {old} to {new} at {self._view.at(date)}, across a restart"
         if shared == inf or (started_with_it and shared > reports[0][0]):
             yield ValueChange(text)
-        elif started_with_it and shared == reports[0][0]:
+        elif started_with_it and shared == reports[0][0] and not self._is_elected(old, new):
             yield ValueChange(text, "and other nodes may have copied that value from it")
+
+    def _is_elected(self, old: object, new: object) -> bool:
+        """Return whether a value is the next term or names a node, so that no process has made it up."""
+        is_next = isinstance(old, int | float) and new == old + 1
+        return is_next or bool(self._view.names(self._fact))
 
     def _changes_elsewhere(self, start: float, end: float) -> Iterator[tuple[float, object, object]]:
         """Yield the changes before the window in the processes that were running at ``start``."""

@@ -280,7 +280,8 @@ class _Prefixes:
         view, anchor, tip = self._view, self.anchor(node), self._ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
-        if tip[0] >= anchor and self._ledger.reports[tip[0]][tip[1]][node] <= self._anchor_times(node)[-1]:
+        known_by = (self._fault_times if view.process(node).is_first else self._anchor_times(node))[-1]
+        if tip[0] >= anchor and self._ledger.reports[tip[0]][tip[1]][node] <= known_by:
             return True
         confirmed_until = self._intact_until(node, anchor)
         oldest_valid = max(self._counts_from(node), view.now.t - VALID_SAMPLES * view.sample_s)
@@ -331,8 +332,11 @@ class _Prefixes:
         view, anchor = self._view, self.anchor(node)
         is_always = view.phase == "always"
         series = self._memory.series(self._fact).get(node)
-        if anchor is not None and series and series.times[0] > self._anchor_times(node)[-1]:
-            return self._debt_after_wipe(node, anchor) if is_always else None
+        if anchor is not None and series and series.times[0] > self._anchor_times(node)[0]:
+            is_resyncing = is_always and self._former_height(node) is None
+            debt = self._debt_after_wipe(node, anchor) if is_resyncing else None
+            if debt or series.times[0] > self._anchor_times(node)[-1]:
+                return debt
         denials = [one for one in self._denied_anchors(node) if one.restart and one.restart <= view.until]
         is_confirmed = anchor is not None and self._intact_until(node, anchor) >= since
         # An ``after`` window has judged the restarts that opened it, unless a denial was still undecided.
@@ -364,7 +368,7 @@ class _Prefixes:
 
     def _debt_after_wipe(self, node: str, anchor: float) -> NodeEvidence | None:
         """A wiped node has no prefix to keep, but its new one is unchecked until it is as long."""
-        height = self._memory.series(self._fact)[node].last() or 0.0
+        height = max(one or 0.0 for one in self._memory.series(self._fact)[node].values)
         if height >= anchor:
             return None
         is_awaited = after_fault.is_catching_up(self._view, node, self._fact, is_behind=True)

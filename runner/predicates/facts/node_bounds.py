@@ -123,10 +123,7 @@ def _examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, fl
     if may_be_greater and _varies(view, bound, value, inf):
         text = f"has an unknown {bound.fact}, because another node's height was not observed"
         return (Observed.GAP, text), 0.0
-    (outcome, text), distance = examine_value(view, bound, value)
-    if depth and depth.least < depth.most:
-        text = text.replace(" is ", " is at least ", 1)
-    return (outcome, text), distance
+    return examine_value(view, bound, value, is_least=bool(depth and depth.least < depth.most))
 
 
 def _varies(view: View, bound: Bound, least: float, most: float) -> bool:
@@ -238,7 +235,9 @@ def comparable(view: View, node: str) -> dict[str, Any]:
     return NodeFacts(facts, partial(baseline_of, view, node))
 
 
-def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, float]:
+def examine_value(
+    view: View, bound: Bound, value: Any, *, is_least: bool = False
+) -> tuple[NodeEvidence, float]:
     """Compare a fact's value with a bound, such as ``lag <= 2``. Return ((outcome, description), distance).
 
     The outcome is a gap if the value is missing or cannot be compared. The distance is how far the value
@@ -251,8 +250,8 @@ def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, f
     except Incomparable as error:
         return (Observed.GAP, str(error)), 0.0
     is_size = unit_of(view, bound.fact) == "bytes"
-    text = f"{bound.fact} is {format_amount(value, 'bytes') if is_size else format_fact(result.value)}"
-    text += _wanted(bound)
+    shown = format_amount(value, "bytes") if is_size else format_fact(result.value)
+    text = f"{bound.fact} is {'at least ' * is_least}{shown}{_wanted(bound)}"
     return (Observed.MATCH if result.holds else Observed.MISMATCH, text), result.missing
 
 

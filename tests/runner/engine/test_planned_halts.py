@@ -134,3 +134,10 @@ def test_upgrades_stay_when_their_step_is_cancelled_and_on_a_kept_network(monkey
         run.clock.at(run.clock.t + 1, lambda: run.hosts.emit("gone"))
         run.live.keep_network()
         assert run.hosts.state == model_at(scheduler.plan, 100.0).describe() == upgraded
+
+
+def test_a_halt_that_precedes_the_wait_counts(monkeypatch, tmp_path):
+    upgraded, _ = play(
+        monkeypatch, tmp_path, [step("halt", at="15s")], [(9.1, node, "log") for node in NODES]
+    )
+    assert upgraded.keys() == set(NODES)

@@ -85,7 +85,7 @@ def test_violation_before_the_planned_restart_stands_despite_a_failed_command():
     assert verdict_of(journal, UP).verdict == "violated"
 
 
-@pytest.mark.parametrize(("back", "verdict"), [(31.0, "inconclusive"), (float("inf"), "violated")])
+@pytest.mark.parametrize(("back", "verdict"), [(31.0, "held"), (float("inf"), "violated")])
 def test_slow_start_command_excuses_downtime_only_for_as_long_as_it_ran(back, verdict):
     journal = killed(back=back).add("problem", 21.0, **START, pending=True)
     next(e for e in journal.extra if e["event"] == "started")["t"] = 30.0

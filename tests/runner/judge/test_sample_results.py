@@ -35,7 +35,7 @@ def test_consecutive_equal_results_of_a_node_are_merged_into_one_period(seed):
             lambda t: chain(t, "x"),
             "at 3.0 s: conflict in finalized at height 6",
         ),
-        ("no_crash", chain, "at 3.0 s: n2 exited unexpectedly at 2.9 s"),
+        ("no_crash", chain, "at 2.9 s: n2 exited unexpectedly at 2.9 s"),
     ],
 )
 def test_cumulative_predicate_reports_the_time_of_its_first_violation(expectation, later, message):

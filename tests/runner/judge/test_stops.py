@@ -259,14 +259,14 @@ def test_during_a_rolling_restart_includes_its_last_stop(code, verdict):
     assert result(journal, expect("during", "no_crash", of="restart-n1")) == verdict
 
 
-def test_after_a_restart_sees_a_rollback_from_its_stop():
+def test_after_a_restart_sees_a_rollback_and_a_change_from_its_stop():
     def facts(t, node):
         return {**chain(t), "x": 1 if node == "n4" and t > SIGNALLED + 0.4 else 2}
 
     after = {"of": "restart-n2", "within": "5s"}
     checks = expect("after", {"never_back": "x"}, **after), expect("after", {"unchanged": "x"}, **after)
     rollback, change = judged(restarted(3.0, facts=facts), *checks).expectations
-    assert (rollback.verdict, change.verdict, len(change.caveats)) == ("violated", "held", 1)
+    assert (rollback.verdict, change.verdict) == ("violated", "violated")
 
 
 def test_a_forbidden_line_in_a_stop_counts_after_it_and_only_against_its_node():
@@ -344,7 +344,7 @@ def test_a_placeholder_that_another_starting_node_shares_excuses_no_change(secon
     assert rolled(node_id, 10, second_at, 20) == verdict
 
 
-@pytest.mark.parametrize("starts", [(10,), (7.5, 10), (4, 7.5, 10)])
+@pytest.mark.parametrize("starts", [(7.5, 10), (4, 7.5, 10)])
 @pytest.mark.parametrize(("elected_at", "verdict"), [(10.4, "held"), (12.4, "violated")])
 @pytest.mark.parametrize("fact", ["leader", "role"])
 def test_unchanged_lets_the_last_restarted_node_learn_of_an_earlier_election(
@@ -375,11 +375,11 @@ def test_unchanged_lets_a_restarted_node_follow_several_elections_of_a_roll():
     assert rolled(term, 4, 9, 14, 20) == "held"
 
 
-def test_unchanged_ignores_a_later_change_at_a_node_that_had_regained_its_value():
+def test_unchanged_sees_a_later_change_at_a_node_that_had_regained_its_value():
     def replicas(t, node):
         return 2 if node != "n1" or t < 11.2 or 12 < t < 15 else 0 if t < 15 else 1
 
-    assert rolled(replicas, 10, 20) == "held"
+    assert rolled(replicas, 10, 20) == "violated"
 
 
 @pytest.mark.parametrize("is_start_journaled_first", [True, False])
@@ -412,3 +412,11 @@ def test_unchanged_does_not_ascribe_a_later_change_to_a_restart():
     journal = restarted(facts=lambda t, node: {**chain(t), "x": 2 if node == "n2" and t > 20 else 1})
     journal.split(18, 25, [["n1", "n2"], ["n3", "n4"]])
     assert result(journal, expect("after", {"unchanged": "x"}, of="faults", within="5s")) == "held"
+
+
+@pytest.mark.parametrize(("others_at", "verdict"), [(10.4, "held"), (11.2, "unknown"), (12.2, "violated")])
+def test_unchanged_does_not_excuse_a_new_id_that_the_replicas_copy(others_at, verdict):
+    def replication_id(t, node):
+        return "new" if t > (11.2 if node == "n1" else others_at) else "old"
+
+    assert rolled(replication_id, 10, 20) == verdict

@@ -85,3 +85,10 @@ def test_the_judge_predicates_and_tables_do_not_import_the_migration_package():
         file for name in ("judge", "predicates", "tables") for file in ROOT.glob(f"runner/{name}/**/*.py")
     ]
     assert [file.name for file in files if "records.migration" in file.read_text()] == []
+
+
+def test_an_old_sample_lasted_until_a_start_that_was_journaled_ahead_of_it():
+    started = {"t": 5.2, "event": "started", "node": "n1", "why": "restart"}
+    sample = {"t": 5.0, "event": "sample", "nodes": {}}
+    *_, overlapping, later = journals.upgrade([OLD | {"revision": 1}, started, sample, sample | {"t": 5.5}])
+    assert (overlapping["answered_s"]["n1"] > 0.2, "answered_s" in later) == (True, False)
