@@ -41,7 +41,7 @@ def test_a_wiped_node_must_regain_its_prefix(at, verdict):
 
 
 def test_the_extra_poll_at_a_restart_does_not_shorten_the_stated_interval():
-    always, _ = simulate(replace(BASE, step="restart", every_s=30)).verdict.expectations
+    always, *_ = simulate(replace(BASE, step="roll", every_s=30)).verdict.expectations
     assert any("30 s" in caveat for caveat in always.caveats)
 
 

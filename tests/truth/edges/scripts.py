@@ -112,7 +112,8 @@ class Script:
 
     @property
     def over(self) -> float:
-        return self.closes + (10 if self.topic == "stuck" else 3 if self.topic in GRADED else 1.5)
+        is_prolonged = self.topic == "stuck" or self.disturbance
+        return self.closes + (14 if is_prolonged else 3 if self.topic in GRADED else 1.5)
 
     @cached_property
     def pauses(self) -> dict[str, tuple[float, float]]:
