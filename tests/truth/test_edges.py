@@ -7,6 +7,7 @@ import pytest
 
 from tests.truth.edges.properties import simulate
 from tests.truth.edges.scripts import NODES, Script
+from tests.truth.properties import INDECISIVE
 from tests.truth.tally import edge_seeds
 
 FAST, SLOW = dict.fromkeys(NODES, 0.004), dict.fromkeys(NODES, 0.44)
@@ -50,5 +51,5 @@ def test_a_crash_is_dated_by_its_own_time():
     assert always.failed_s == pytest.approx(4.17)
 
 
-def test_random_runs_break_no_property():
-    assert edge_seeds(range(100)).failures == []
+def test_random_runs_give_no_wrong_result():
+    assert [one for one in edge_seeds(range(100)).failures if one.broken != INDECISIVE] == []

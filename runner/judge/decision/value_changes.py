@@ -7,6 +7,7 @@ from itertools import pairwise
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
+from runner.judge.decision.claimed_period import COMMAND_S
 from runner.judge.observed.visibility import exceeds_resolution, resolution_s
 
 if TYPE_CHECKING:
@@ -55,7 +56,8 @@ class ValueChanges:
         """Return the date after which a change is the window's, and whether an earlier one is expected."""
         view, node, since = self._view, self._node, self._view.since
         downtimes = self._memory.down.get(node, ())
-        if view.phase == "always" or any(start <= since < (end or inf) for start, end in downtimes):
+        is_down = any(start - COMMAND_S <= since < (end or inf) for start, end in downtimes)
+        if view.phase == "always" or is_down:
             return opening, False
         if view.phase == "during":
             moves = self._moves_by_itself()
