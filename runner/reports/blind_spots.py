@@ -8,23 +8,12 @@ from typing import Any
 
 from runner.judge.findings.share import names
 from runner.records.blind_spots import ALWAYS
-from runner.reports.digest.wording import joined
+from runner.reports.digest.omissions import reasons_not_checked
+from runner.reports.digest.wording import NOUNS, joined
 from runner.reports.formatting import clean
 
 Entry = Mapping[str, Any]
 
-NOUNS = {
-    "crash": "a node crash",
-    "silence": "a silent node",
-    "halt": "a halt",
-    "refused_writes": "refused writes",
-    "stuck_node": "a stuck node",
-    "fork": "a fork",
-    "conflict": "conflicting finality",
-    "rollback": "a rollback",
-    "lost_connections": "lost connections",
-    "lost_write": "a lost write",
-}
 NOT_ANALYSED = {
     "skipped": "not analysed, because the run is large; use 'seatrial judge RUN --blind-spots'",
     "failed": "not analysed, because of an internal error; please report it with the journal",
@@ -36,6 +25,7 @@ def sections(verdict: Entry) -> dict[str, list[str]]:
     found = {
         "would have caught": _claims(verdict.get("would_have_caught", ())),
         "not checked": not_checked(verdict.get("blind_spots", ())),
+        "left out": [item.text for item in reasons_not_checked(verdict.get("not_checked", ()))],
     }
     return {label: statements for label, statements in found.items() if statements}
 

@@ -10,7 +10,7 @@ from typing import Any
 from runner.reports.blind_spots import not_checked
 from runner.reports.digest.gate import gate_digest
 from runner.reports.digest.text import digest_lines, markdown_block
-from runner.reports.formatting import Paint, clean, count, format_sampled
+from runner.reports.formatting import Paint, clean, count, format_sampled, wrap
 from runner.reports.html import FILE
 from runner.reports.text_table import table_lines
 
@@ -25,7 +25,9 @@ def render_text(
     paint, digest = paint or Paint(), gate_digest(gate, Path(directory))
     items = [replace(one, report=one.report and str(Path(directory, one.report))) for one in digest.items]
     lines = digest_lines(replace(digest, items=items), width, paint)
-    lines += ["", *table_lines(series_table(gate), width, paint), *(f"  {text}" for text in notes(gate))]
+    table = series_table(gate)
+    lines += ["", *(table_lines(table, width, paint) if table[1:] else ())]
+    lines += [f"  {line}" for text in notes(gate) for line in wrap(text, width - 2, hanging="  ")]
     return "\n".join([*lines, f"Report: {clean(Path(directory, FILE))}"]) + "\n"
 
 
@@ -38,7 +40,7 @@ def markdown(gate: Mapping[str, Any], folder: Path | None = None) -> str:
         [f"## {escape_markdown(digest.name)}: {digest.result}"],
         [f"{escape_markdown(digest.about)}."],
         [markdown_block(digest.items)],
-        markdown_table(heading, series),
+        markdown_table(heading, series) if series else [],
         [f"- {escape_markdown(text)}" for text in notes(gate)],
         ["<details><summary>The evidence for each rule</summary>"],
         markdown_table(RULE_HEADING, rules(gate)),
@@ -55,8 +57,10 @@ def markdown_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> lis
 
 
 def series_table(gate: Mapping[str, Any]) -> list[tuple[str, ...]]:
-    """Return ``HEADING`` and a row for each series, without the columns that have no value."""
-    columns = zip(HEADING, *map(row, gate["series"]), strict=True)
+    """Return ``HEADING`` and a row for each series with a result, without the columns that have no value."""
+    columns = zip(
+        HEADING, *(row(one) for one in gate["series"] if one["held"] + one["violated"]), strict=True
+    )
     return list(zip(*(column for column in columns if set(column[1:]) != {"–"}), strict=True))
 
 
@@ -127,6 +131,8 @@ def notes(gate: Mapping[str, Any]) -> list[str]:
     unhealthy = sum(entry["unwell"] for entry in series)
     inconclusive = sum(entry["inconclusive"] for entry in series)
     lines = []
+    if open_series := [clean(entry["name"]) for entry in series if not entry["held"] + entry["violated"]]:
+        lines.append(f"no result: {', '.join(open_series)}")
     if flaky:
         lines.append(f"flaky: {', '.join(flaky)}")
     if inconclusive:

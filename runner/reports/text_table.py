@@ -19,9 +19,9 @@ def table_rows(
     """
     table = [[clean(cell) for cell in row] for row in table]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
-    for _ in range(sum(widths) + 2 * len(widths) - width):
-        widest = max(labels, key=widths.__getitem__)
-        widths[widest] -= widths[widest] > MIN_LABEL_WIDTH
+    for column in sorted(labels, key=lambda column: -widths[column]):
+        excess = sum(widths) + 2 * len(widths) - width
+        widths[column] -= max(0, min(excess, widths[column] - MIN_LABEL_WIDTH))
     heading = [paint(line, "dim") for line in _row(table[0], widths, labels, width, Paint())]
     return [heading, *(_row(row, widths, labels, width, paint) for row in table[1:])]
 

@@ -46,11 +46,11 @@ _ON_BLOCKS = ("no_conflict", "never_back")
 _NEEDS = {
     "agree": "no node reports 'head', 'height' or another point",
     "progress": "no node reports 'height' or 'finalized'",
-    "no_conflict": "no node reports 'finalized' as a height and a hash",
+    "no_conflict": "no node reports 'finalized' with a hash",
     "never_back": "no node reports 'finalized'",
     "serves": "there is no workload",
     "nothing_lost": "no workload has a 'find'",
-    "nothing_twice": "no workload has a 'find' that reads blocks or counts",
+    "nothing_twice": "no workload's 'find' reads blocks or counts",
     "no_stale_read": "no workload has a 'read'",
 }
 Condition = Named | NotChecked

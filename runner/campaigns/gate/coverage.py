@@ -12,7 +12,8 @@ from runner.campaigns.model import Result
 from runner.judge.blind_spots.remedies import for_unobserved
 from runner.judge.host_stalls import REMEDY
 from runner.records.blind_spots import ALWAYS, INCLUDED
-from runner.reports.blind_spots import NOUNS, not_checked
+from runner.reports.blind_spots import not_checked
+from runner.reports.digest.wording import NOUNS
 from runner.reports.formatting import count
 
 

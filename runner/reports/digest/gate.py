@@ -9,13 +9,12 @@ from pathlib import Path
 from faults.name_lists import abbreviate
 from runner.records.log_templates import log_template
 from runner.records.verdict_file import read_verdict
-from runner.reports.blind_spots import NOUNS
 from runner.reports.digest import omissions
 from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
 from runner.reports.digest.run import run_digest
 from runner.reports.digest.violation import causes_of, distinct_violations
-from runner.reports.digest.wording import joined
+from runner.reports.digest.wording import NOUNS, joined
 from runner.reports.formatting import count
 from runner.reports.html import FILE
 
@@ -116,6 +115,9 @@ def _rules(gate: Record) -> Iterator[Item]:
         # Evidence that begins with the name of a violated trial repeats what that trial's items show.
         repeated = {text: name for text in rule["evidence"] for name in shown if text.startswith(f"{name}: ")}
         evidence = [text for text in rule["evidence"] if text not in repeated]
+        for one in filter(_has_failed, gate["trials"]):
+            quote = f"; {trial_name(one)}: {''.join(one['reasons'][:1])}"
+            evidence = [text.removesuffix(quote) for text in evidence]
         evidence += [f"see {abbreviate([*dict.fromkeys(repeated.values())], 6)}"] if repeated else []
         yield Item(mark, f"rule '{rule['rule']}' {status}: {_first(evidence)}")
     if gate["answer"] != "launch":

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from runner.records.blind_spots import ALWAYS, Incident
-from runner.reports.blind_spots import NOUNS
 from runner.reports.digest.model import Detail, Item, Mark, Record
-from runner.reports.digest.wording import SUBJECTS, joined
+from runner.reports.digest.wording import NOUNS, SUBJECTS, joined
 from runner.reports.formatting import count
 
 MAX_INCIDENTS = 3
+MAX_UNOBSERVED = 3
 _DAMAGE = {
     "crash": "a crash",
     "conflict": "conflicting finality",
@@ -54,7 +54,20 @@ def left_out(verdict: Record) -> list[Item]:
     return [*not_checked_items(verdict.get("not_checked", ())), *waiver_items(verdict.get("waivers", ()))]
 
 
-def not_checked_items(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:
+def not_checked_items(entries: Sequence[Record], scope: str = "") -> Iterator[Item]:
+    """Describe the checks that did not apply. If the network file lacks much, those checks share an item."""
+    unobserved = [one for one in entries if one["cause"] == "unobserved"]
+    if len({one["reason"] for one in unobserved}) > MAX_UNOBSERVED:
+        subjects = (
+            SUBJECTS.get(one["check"], one["check"]) + (f" ({one['fact']})" if one["fact"] else "")
+            for one in unobserved
+        )
+        yield Item(Mark.SKIPPED, f"not observed, so not checked{scope}: {joined(subjects)}")
+        entries = [one for one in entries if one not in unobserved]
+    yield from reasons_not_checked(entries, scope)
+
+
+def reasons_not_checked(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:
     """Describe the standard checks that did not apply, with one item for each reason."""
     by_reason: dict[str, list[str]] = {}
     for entry in entries:

@@ -48,6 +48,19 @@ SUBJECTS = {
     "no_stale_read": "stale reads",
 }
 """What each standard check examines."""
+NOUNS = {
+    "crash": "a node crash",
+    "silence": "a silent node",
+    "halt": "a halt",
+    "refused_writes": "refused writes",
+    "stuck_node": "a stuck node",
+    "fork": "a fork",
+    "conflict": "conflicting finality",
+    "rollback": "a rollback",
+    "lost_connections": "lost connections",
+    "lost_write": "a lost write",
+}
+"""The defects of the blind-spot analysis."""
 
 
 def words(condition: str) -> Words:
