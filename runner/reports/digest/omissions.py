@@ -58,24 +58,31 @@ def not_checked_items(entries: Sequence[Record], scope: str = "") -> Iterator[It
     """Describe the checks that did not apply. If the network file lacks much, those checks share an item."""
     unobserved = [one for one in entries if one["cause"] == "unobserved"]
     if len({one["reason"] for one in unobserved}) > MAX_UNOBSERVED:
-        subjects = (
-            SUBJECTS.get(one["check"], one["check"]) + (f" ({one['fact']})" if one["fact"] else "")
-            for one in unobserved
-        )
-        yield Item(Mark.SKIPPED, f"not observed, so not checked{scope}: {joined(subjects)}")
+        yield Item(Mark.SKIPPED, f"not observed, so not checked{scope}: {_subjects(unobserved)}")
         entries = [one for one in entries if one not in unobserved]
     yield from reasons_not_checked(entries, scope)
 
 
 def reasons_not_checked(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:
     """Describe the standard checks that did not apply, with one item for each reason."""
-    by_reason: dict[str, list[str]] = {}
+    by_reason: dict[str, list[Record]] = {}
     for entry in entries:
-        by_reason.setdefault(entry["reason"], []).append(entry["check"])
-    for reason, checks in by_reason.items():
-        subjects = joined(SUBJECTS.get(check, check) for check in checks)
-        subjects = "reads and writes" if set(checks) == _ON_REQUESTS else subjects
-        yield Item(Mark.SKIPPED, f"{subjects} not checked{scope}: {reason}")
+        by_reason.setdefault(entry["reason"], []).append(entry)
+    for reason, own in by_reason.items():
+        yield Item(Mark.SKIPPED, f"{_subjects(own)} not checked{scope}: {reason}")
+
+
+def _subjects(entries: Sequence[Record]) -> str:
+    lacks_requests = {one["check"] for one in entries} >= _ON_REQUESTS
+    subjects = [_subject(one) for one in entries if not (lacks_requests and one["check"] in _ON_REQUESTS)]
+    return joined([*subjects, "reads", "writes"] if lacks_requests else subjects)
+
+
+def _subject(entry: Record) -> str:
+    subject, fact = str(SUBJECTS.get(entry["check"], entry["check"])), entry["fact"]
+    if not fact or entry["check"] not in ("agree", "progress"):
+        return subject
+    return "finality" if fact == "finalized" else f"{subject} of {fact}"
 
 
 def waiver_items(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:

@@ -94,13 +94,14 @@ def _not_held(verdict: Record, quotes: Sequence[str]) -> Iterator[list[Item]]:
     rest += [*gaps.undecided(verdict), *_omitted(verdict)]
     problems = gaps.first_of(gaps.run_problems(verdict), 2)
     is_urgent = verdict.get("exit_code") == NOT_HEALED
-    for is_brief, drops_recoveries in ((False, False), (True, False), (True, True)):
+    for is_brief, trims_recoveries in ((False, False), (True, False), (True, True)):
         items = [violation_item(rows, verdict, is_brief=is_brief) for rows in groups]
         for number, (row, *_) in enumerate(groups[1:], 1):
-            is_consequence = drops_recoveries and row.get("standard") and row["phase"] == "after"
+            is_consequence = trims_recoveries and row.get("standard") and row["phase"] == "after"
             if is_consequence or number >= MAX_VIOLATIONS:
-                items[number] = replace(items[number], details=())
-        items = quoting(items, quotes[:1] if drops_recoveries else quotes)
+                seen = [detail for detail in items[number].details if detail.label == "saw"]
+                items[number] = replace(items[number], details=seen)
+        items = quoting(items, quotes[:1] if trims_recoveries else quotes)
         yield [*problems, *items, *rest] if is_urgent else [*items, *problems, *rest]
 
 

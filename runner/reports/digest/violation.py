@@ -12,6 +12,8 @@ from runner.reports.digest.wording import joined, words
 from runner.reports.formatting import count, format_limit, format_names
 
 MAX_OBSERVATIONS = 4
+NAMES_IN_TEXT = 8
+"""A predicate's own text abbreviates a longer list of nodes."""
 MAX_TITLE_CHARS = 30
 _ROOT_CAUSES = ("no_crash", "up", "connected")
 """Within one recovery, these failures explain the others."""
@@ -119,7 +121,11 @@ def _nodes(row: Record, cause: Cause) -> str:
     if row["phase"] == "after" and not row.get("standard") and 0 < len(failing) < total:
         return f"{len(failing)} of {total} missed the recovery: {_with_versions(failing, versions)}"
     is_listed = any(one.nodes for one in cause.seen)
-    return "" if is_listed or not versions else _with_versions(cause.nodes, versions)
+    return (
+        ""
+        if is_listed or not (versions or len(cause.nodes) > NAMES_IN_TEXT)
+        else _with_versions(cause.nodes, versions)
+    )
 
 
 def _time(row: Record, cause: Cause, verdict: Record) -> str:
