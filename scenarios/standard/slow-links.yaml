@@ -3,4 +3,4 @@ name: slow-links
 about: Delay and drop packets on every link.
 network: network.yaml
 timeline:
-  - {for: 1.5 failovers, link: {delay: 50ms, jitter: 10ms, loss: 2%}, name: slow}
+  - {for: 1.5 failovers, link: {delay: 50ms, loss: 2%}, name: slow}
