@@ -19,11 +19,11 @@ pytestmark = [
 ATTEMPTS = 4
 """Some of these failures depend on timing."""
 SYMPTOMS = {
-    "cometbft-blocksync": ("cometbft-0.38.9", "v1 synced is false"),
-    "consul-disk-stall": ("consul-1.7.3", "leader"),
+    "cometbft-blocksync": ("cometbft-0.38.9", "finalized did not pass its highest value"),
+    "consul-disk-stall": ("consul-1.7.3", "had no acknowledgement"),
     "consul-node-id": ("consul-1.7.3", "n3.*code 1"),
     "etcd-alarm-list": ("etcd-3.5.4", "n3.*code 2"),
-    "etcd-compaction-kill": ("etcd-3.4.23", "n1, n2 have 3; n3 has 1"),
+    "etcd-compaction-kill": ("etcd-3.4.23", "n3 height fell from 3 to 1"),
     "etcd-defrag-full": ("etcd-3.5.16", "n3.*code 2"),
     "etcd-defrag-kill": ("etcd-3.5.4", "n1, n2 have 2; n3 has 3"),
     "etcd-early-ack": ("etcd-3.5.4", "is missing at n1"),
