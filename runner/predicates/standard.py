@@ -61,8 +61,7 @@ class EachServes(Serves):
         if view.phase != "before" or not recipients:
             return super().examine_load(load, view)
         now = evaluation_time(load, recipients, view)
-        period_s = max(recent_s(load, len(recipients)), (MIN_NODE_REQUESTS + 1) * load.every, RESOLUTION_S)
-        start = max(load.started_at, now - period_s)
+        start = max(load.started_at, now - _examined_s(load, recipients))
         recent = {node: tally([(load.streams[node], start, now)]) for node in recipients}
         due = [requests.due for requests in recent.values()]
         if sum(due) < MIN_REQUESTS or min(due) < MIN_NODE_REQUESTS:
@@ -78,6 +77,13 @@ class EachServes(Serves):
         read_only = [node for node, requests in recent.items() if not requests.acknowledged]
         note = f"{names(read_only)} rejected every request of {load.name}, which counts as read-only"
         return Evidence(summary="requests are served", nodes=nodes, caveats=(note,) if read_only else ())
+
+    def _steady_s(self, load: WorkloadHistory, recipients: list[str], view: View) -> float:
+        return max(view.lately_s, _examined_s(load, recipients))
+
+
+def _examined_s(load: WorkloadHistory, recipients: list[str]) -> float:
+    return max(recent_s(load, len(recipients)), (MIN_NODE_REQUESTS + 1) * load.every, RESOLUTION_S)
 
 
 class AvailableInFaults(Available):

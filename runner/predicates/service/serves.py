@@ -401,6 +401,10 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         evidence = self._compare_with_baseline(load, requests, expected, late_s=0.0, limit_ms=limit_ms)
         return bool(evidence.summary)  # only a pass has a summary
 
+    def _steady_s(self, load: WorkloadHistory, recipients: list[str], view: View) -> float:
+        """Return for how long before the timeline the workload is known to have been served."""
+        return view.lately_s
+
     def _baseline(self, load: WorkloadHistory, recipients: list[str], view: View) -> Baseline | Gap:
         """Return the outcomes of the requests to ``recipients`` before the first fault, if enough."""
         if view.phase == "before":
@@ -414,7 +418,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if key not in load.baselines:
             # The network was already healthy while the steady state was being confirmed, before the
             # timeline's zero. Include that time, but not the workload's warm-up.
-            warm_up_end, steady_hold_s = load.ready, view.lately_s
+            warm_up_end, steady_hold_s = load.ready, self._steady_s(load, recipients, view)
             if warm_up_end is not None and fault_free_from <= view.zero:
                 fault_free_from = max(warm_up_end, fault_free_from - steady_hold_s)
             start = max(load.started_at, fault_free_from, end - MAX_BASELINE_S)

@@ -6,6 +6,7 @@ from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders import journals
 from tests.builders.journals import Journal, World, names
+from tests.builders.workload_events import Load
 
 NODES = names(4)
 SPLIT, HEAL, KILL, RESTART, END = 12.0, 24.0, 50.0, 53.0, 80.0
@@ -128,3 +129,24 @@ def test_the_nodes_of_an_idle_chain_must_end_at_the_same_height(ahead, outcome):
 
     verdict = verdict_of(facts, {"idle": True})
     assert verdict.verdict == outcome, verdict.reasons
+
+
+@pytest.mark.parametrize("rate", [1, 2, 20])
+@pytest.mark.parametrize(("refuses_from", "outcome"), [(END, "held"), (35, "violated")])
+def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_from, outcome):
+    def answer(node, due):
+        return ("refused", "full") if node == "n1" and due > refuses_from else ("ok", 4.0)
+
+    document = {
+        "seatrial": 2,
+        "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}},
+        "workload": {"name": "payments", "send": "transactions", "rate": f"{rate}/s"},
+        "timeline": [{"for": "4s", "isolate": "n4", "name": "split"}],
+    }
+    journal = Journal(World(NODES, lambda t, node: chain(t)), END, zero=30.0).split(
+        31, 35, [NODES[:3], ["n4"]]
+    )
+    Load(NODES, END, at=1.0, rate=rate, answer=answer).write(journal)
+    journal.add("load_control", 2.0, load="payments", request="send")
+    results = judge(load(document).scenario, journal.events()).expectations
+    assert [one.verdict for one in results if one.name.startswith("full recovery")] == [outcome]
