@@ -90,7 +90,7 @@ def lost_by_starts(before: Reading, after: Reading, busy_share: float) -> float:
     starting = before.nodes.keys() & after.nodes.keys() & set(after.starting)
     waits = (_median_wait_s([(before.nodes[name], after.nodes[name])], elapsed_s) for name in starting)
     lost_s = min(max(waits, default=0.0), (1 - busy_share) * elapsed_s)
-    return lost_s if lost_s >= max(FREEZE_S, STARVED * elapsed_s) else 0.0
+    return lost_s if lost_s >= WORKERS_WAIT * max(elapsed_s, PERIOD_S / 2) else 0.0
 
 
 def _age_s(pid: int) -> float:
