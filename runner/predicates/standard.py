@@ -11,12 +11,13 @@ from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Spans
+from runner.judge.observed.node_states import Duty, State
 from runner.judge.observed.quorum_period import QuorumPeriod
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.processes.up import Up
 from runner.predicates.service.available import Available, present_quorum
-from runner.predicates.service.outage_timer import last_work, periods_since
+from runner.predicates.service.outage_timer import able_since, able_times, last_work
 from runner.predicates.service.quorum_work import Work, required_work
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
 from runner.predicates.service.serves import Serves, evaluation_time
@@ -99,8 +100,8 @@ class AvailableInFaults(Available):
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Report an outage of a healthy quorum."""
         period, works = present_quorum(view), required_work(view, self.fact)
-        faults = Spans(view.memory.faults).overlapping(view.now.t, view.now.t)
-        for work in works if faults and _is_unimpaired(period) else ():
+        faults = _fault_times(period, view).overlapping(view.now.t, view.now.t)
+        for work in works if faults and period.healthy and not period.is_slowed else ():
             evidence = self._examine_work(work, period, faults[0][0], view)
             if evidence and evidence.counterexample:
                 return evidence
@@ -120,12 +121,11 @@ class AvailableInFaults(Available):
         now, within_s = work.known_until(period), self.within.seconds(view.units)
         if isinstance(now, Gap) or work.last(period, max(began, now - within_s - work.delay_s), now):
             return None
-        lost = (end for earlier, end in periods_since(began, period, view) if not _is_unimpaired(earlier))
-        regained = next(lost, None)
-        start = max(view.memory.quorum_at(regained or began).start, began, view.since, work.begins)
+        start = max(view.memory.quorum_at(began).start, began, view.since, work.begins)
         last = last_work(work, period, start, now, view)
-        healed = max((end for _, end in view.memory.faults if end <= began), default=-inf)
-        is_recovering = last is None and (regained is not None or began - healed < SETTLED_S)
+        was_lost = able_since(able_times(work, period, last or start, view), view) > (last or start)
+        healed = max((end for at, end in view.memory.faults if at < began and end <= began), default=-inf)
+        is_recovering = was_lost or (last is None and began - healed < SETTLED_S)
         limit = self.model_copy(update={"within": self.deadline}) if is_recovering else self
         return limit._examine(work, period, start, replace(view, window_has_closed=False))
 
@@ -140,5 +140,18 @@ class AvailableInFaults(Available):
                     )
 
 
-def _is_unimpaired(period: QuorumPeriod) -> bool:
-    return bool(period.healthy) and not period.is_slowed
+def _fault_times(period: QuorumPeriod, view: View) -> Spans:
+    """Return when faults are active. A step that restarts nodes lasts until they have started."""
+    states, now = view.memory.states, view.now.t
+    restarts = (
+        states.exempt(node, Duty.RESPOND) - states.spans(node, State.ABSENT)
+        for node in states.unsettled(now, now)
+    )
+    faults = Spans([*view.memory.faults, *period.rolls])
+    return faults | Spans(
+        (end, until)
+        for spans in restarts
+        for since, until in spans.overlapping(now, now)
+        for _, end in faults.overlapping(since - view.sample_s, since)
+        if end <= since
+    )

@@ -28,6 +28,8 @@ class QuorumPeriod(NamedTuple):
     """The nodes in ``healthy`` whose disk was wiped or damaged, if there is no quorum without them."""
     rolling_since: float = inf
     """If a batch of a roll began this period: the last change that was no such batch."""
+    rolls: tuple[tuple[float, float], ...] = ()
+    """The start and end of each roll. A stored run knows them ahead of the roll's batches."""
 
     @property
     def timed_from(self) -> float:

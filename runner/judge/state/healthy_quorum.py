@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 from faults.conditions.condition import link_condition_kinds, node_condition_kinds
 from faults.quorum import is_quorum
 from faults.voting import running_stake
-from runner.judge.findings.spans import Spans
+from runner.judge.findings.spans import Span, Spans
 from runner.judge.observed.node_states import Duty, NodeStates
 from runner.judge.observed.node_states import State as NodeState
 from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
@@ -121,15 +121,15 @@ class HealthyQuorums:
             if damaged and not period.healthy:
                 period = self._period(changes, membership.at(t), without, stopped)
                 period = period._replace(damaged=tuple(node for node in period.healthy if node in damaged))
-            self._periods[key] = period._replace(rolling_since=self._rolling_since(changes))
+            faults = self._timeline.occurrences.values()
+            rolls = {one.name: (one.start, one.end or inf) for one in faults if one.rolls}
+            since = self._rolling_since(changes, rolls) if rolls else inf
+            self._periods[key] = period._replace(rolling_since=since, rolls=tuple(rolls.values()))
         return self._periods[key]
 
-    def _rolling_since(self, changes: Sequence[AppliedState]) -> float:
+    def _rolling_since(self, changes: Sequence[AppliedState], rolls: Mapping[str, Span]) -> float:
         """Return when the last of these changes was done that did not just continue a roll."""
         faults = self._timeline.occurrences.values()
-        rolls = {fault.name: (fault.start, fault.end or inf) for fault in faults if fault.rolls}
-        if not rolls:
-            return inf
         others = (one for fault in faults if fault.name not in rolls for one in fault.intervals)
         edges = [
             *(t for one in others for t in (one.start, one.end) if t),

@@ -9,7 +9,9 @@ from runner.judge.judge import judge
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.node_timeline import NodeTimeline
+from runner.predicates.standard import AvailableInFaults
 from runner.scenario import load
+from runner.scenario.model import Expectation, Named
 from tests.builders.journals import Journal, World, expect, found, names, scenario
 from tests.builders.workload_events import Load
 from tests.runner.predicates.service.test_linearizable import editing, recorded
@@ -306,3 +308,14 @@ def test_the_acknowledgements_of_a_leader_still_count_once_the_roll_has_stopped_
 def test_a_quorum_of_wiped_nodes_counts_once_it_has_worked(halt, verdict):
     journal = restarted(halt, as_roll=False, nodes=N[:2], wipe=True)
     assert result(journal, {"within": "5s", "fact": "height"}).verdict == verdict
+
+
+@pytest.mark.parametrize(("halt", "verdict"), [((11, 17), "held"), ((11, 21.5), "violated")])
+def test_the_standard_check_covers_a_roll_whose_batches_are_decided_one_by_one(halt, verdict):
+    journal = restarted(halt)
+    roll = journal.extra.pop()
+    for count, (start, end, _) in enumerate(roll["spans"], 1):
+        journal.extra.append({**roll, "t": start - 0.05, "end": end, "spans": roll["spans"][:count]})
+    check = Named(AvailableInFaults(fact="height", within="9s", deadline="27s"))
+    [found] = judge(scenario(Expectation("available", "always", check)), journal.events()).expectations
+    assert found.verdict == verdict
