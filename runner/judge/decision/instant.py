@@ -84,6 +84,16 @@ class Instant:
             return self.has_deadline and self.since + self.sample_s not in absent
         return node_view.status == "running"
 
+    def running_since(self, node: str) -> float:
+        """Return when a running node came back from its last downtime; -inf if it had none."""
+        downtimes = self.memory.down.get(node)
+        return (downtimes[-1][1] if downtimes else None) or float("-inf")
+
+    def ran_between(self, node: str, start: float, end: float) -> bool:
+        """Return whether a node was running at some time in a period."""
+        downtimes = self.memory.down.get(node, ())
+        return not any(since <= start and (until is None or until >= end) for since, until in downtimes)
+
     def allows_gaps(self, periods: Iterable[Span]) -> bool:
         """Return whether the periods together fit into the ``missing`` share of the window so far."""
         return Spans(periods).total <= self.missing * (self.now.t - self.since)

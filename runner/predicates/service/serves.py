@@ -525,7 +525,7 @@ def _recent_spans(
     """Return each node's requests with the period to evaluate, which begins after its last downtime."""
     now = evaluation_time(load, nodes, view)
     start = max(_counted_since(load, view), now - (last_s or recent_s(load, len(nodes))))
-    return {node: (load.streams[node], max(start, _resumed_at(view, node)), now) for node in nodes}
+    return {node: (load.streams[node], max(start, view.running_since(node)), now) for node in nodes}
 
 
 def _of_each(by_node: Mapping[str, Evidence]) -> Evidence:
@@ -595,22 +595,7 @@ def _gap(text: str, remedy: str) -> Evidence:
 
 
 def _running_at(view: View, nodes: Iterable[str], t: float) -> list[str]:
-    """Return the nodes that were running at some time in the ``RECENT_S`` before ``t``."""
-
-    def was_down_throughout(node: str) -> bool:
-        downtimes = view.memory.down.get(node, ())  # an end of None means that the node is still down
-        return any(start <= t - RECENT_S and (end is None or end >= t) for start, end in downtimes)
-
-    return [node for node in nodes if not was_down_throughout(node)]
-
-
-def _resumed_at(view: View, node: str) -> float:
-    """Return the time at which a node came back from its last downtime, or -inf."""
-    downtimes = view.memory.down.get(node)
-    if not downtimes:
-        return -inf
-    _, resumed_at = downtimes[-1]
-    return resumed_at or -inf
+    return [node for node in nodes if view.ran_between(node, t - RECENT_S, t)]
 
 
 def _ms(ms: float) -> str:
