@@ -44,7 +44,15 @@ class _Assumption(NamedTuple):
 class HealthyQuorums:
     """Finds the healthy quorum at any time of a run. ``timeline`` and ``line`` may still grow."""
 
-    def __init__(self, header: RunEvent, timeline: Timeline, line: ModelTimeline, states: NodeStates) -> None:
+    def __init__(
+        self,
+        header: RunEvent,
+        timeline: Timeline,
+        line: ModelTimeline,
+        states: NodeStates,
+        whole_run: Timeline | None = None,
+    ) -> None:
+        self._whole_run = whole_run or timeline
         self._timeline, self._model_timeline, self._states = timeline, line, states
         self._participants = participants_of(header)
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
@@ -121,7 +129,7 @@ class HealthyQuorums:
             if damaged and not period.healthy:
                 period = self._period(changes, membership.at(t), without, stopped)
                 period = period._replace(damaged=tuple(node for node in period.healthy if node in damaged))
-            faults = self._timeline.occurrences.values()
+            faults = self._whole_run.occurrences.values()
             rolls = {one.name: (one.start, one.end or inf) for one in faults if one.rolls}
             since = self._rolling_since(changes, rolls) if rolls else inf
             self._periods[key] = period._replace(rolling_since=since, rolls=tuple(rolls.values()))

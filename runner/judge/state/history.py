@@ -69,6 +69,7 @@ class History(Timeline):
     ) -> None:
         super().__init__()
         self._groups = groups
+        self._whole_run = ahead
         self._has_full_index = ahead is not None
         self._index = ahead if ahead is not None else JournalIndex()
         self.model_timeline = self._index.model_timeline
@@ -126,7 +127,7 @@ class History(Timeline):
         self._set_up_layers()
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
-        self.quorums = HealthyQuorums(event, self, self.model_timeline, self.memory.states)
+        self.quorums = HealthyQuorums(event, self, self.model_timeline, self.memory.states, self._whole_run)
         self.memory.quorum_at, self.memory.quorum_by_fault = self.quorums.at, self.quorums.by_fault
 
     def _set_up_layers(self) -> None:
