@@ -101,7 +101,7 @@ def test_documented_scenarios_are_valid(text):
 def test_documented_gate_file_is_valid(tmp_path):
     from runner.campaigns.gate.gate_file import read_gate
 
-    (gate,) = re.findall(r"```yaml\n(seatrial: 1\ngate:.+?)```", (ROOT / "docs/ci.md").read_text(), re.S)
+    (gate,) = re.findall(r"```yaml\n(seatrial: 2\ngate:.+?)```", (ROOT / "docs/ci.md").read_text(), re.S)
     (tmp_path / "devnet").symlink_to(ROOT / "scenarios" / "devnet")
     (tmp_path / "gates").mkdir()
     (tmp_path / "gates" / "launch.yaml").write_text(gate)

@@ -138,7 +138,8 @@ def _course(window: Window, track: Track, result: Resolution, failure: Finding) 
         until = " on" if end is None else f" to {end - frame.zero:.1f} s"
         tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
         repeats = ", and repeatedly" if result.recurs else ""
-        return f"failed from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
+        verb = "over its limit" if failure.allowed_s else "failed"
+        return f"{verb} from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
     before, quote, after = result.reason.partition(failure.reason or result.reason)
     is_plain_miss = not (after or result.recurs or any(t > window.frame.deadline for t in passes))
     if not quote or (is_plain_miss and not window.so_far(track).recovery.relapse):

@@ -26,6 +26,8 @@ def _replacements(expectation: Expectation, scenario: Scenario) -> Iterator[tupl
         yield advice.RELAX_STEADY_STATE, "add the check to 'waive'"
     elif expectation.missing:
         yield advice.OR_ALLOW_GAPS, ""
+    if scenario.standard and not any(one.phase == "before" for one in scenario.explicit):
+        yield advice.LONGER_START, "raise 'recovery'"
     if any(one.phase == "after" for one in scenario.explicit):
         yield advice.LONGER_RUN, "lengthen the 'hold' of the last 'after'"
     steady = predicates(*(one.that for one in scenario.expect if one.phase == "before"))

@@ -11,6 +11,7 @@ from runner.judge.claims.claim import instantaneous_claims
 from runner.judge.claims.result import TOLERANCE_S
 from runner.judge.claims.storage import last_crash_restart
 from runner.judge.fault_verification import Proof
+from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.frame import Frame
 from runner.judge.observed.visibility import Span
@@ -25,7 +26,7 @@ from runner.scenario.windows import CHECK_WITHIN_S, HOLD_S, window_times, within
 
 NOT_STEADY = (
     "the steady state was never reached",
-    "check the nodes' logs, or raise 'within' of 'before: faults'",
+    f"check the nodes' logs, or {advice.LONGER_START}",
 )
 CALL = "the call to expect()"
 

@@ -394,7 +394,7 @@ class ProgressReporter:
     def _on_trigger(self, event: Event) -> list[ProgressLine]:
         """Report whether a step's trigger condition was met in time."""
         if event.get("met"):
-            return [self._line(f"{event['step']}: its condition is met")]
+            return [self._line(f"{event['step']}: the wait is over")]
         return [self._line(f"{event['step']}: its condition was not met in time", "bad")]
 
     # --- nodes ------------------------------------------------------------------------------------

@@ -9,3 +9,4 @@ BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at 
 MORE_HEIGHTS = "check that the nodes serve older blocks to the query by $height, or poll it more often"
 CHECK_OBSERVE = "check that 'observe' gets the fact from every target"
 MAP_POINT = "map {}: [HEIGHT, HASH] in 'observe'"
+LONGER_START = "raise 'within' of 'before: faults'"

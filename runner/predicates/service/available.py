@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from math import inf
 
 from faults.fields import DurationField
@@ -18,6 +19,7 @@ from runner.predicates.node_predicate import FactField
 from runner.predicates.predicate import Predicate
 from runner.predicates.service.outage_timer import able_since, able_times, last_work, periods_since
 from runner.predicates.service.quorum_work import IN_FLIGHT_S, Work, required_work
+from runner.records.cause import Cause
 
 CHAINED = 2
 """An outage of this many limits is not explained by the changes of the faults during it."""
@@ -160,7 +162,7 @@ class Available(Predicate, name="available", short="within"):
             counterexample=text,
             distance=end - start - allowed_s,
             unit="s",
-            causes=work.causes,
+            causes=tuple(replace(cause, nodes=period.healthy) for cause in work.causes or [Cause()]),
             outages=Spans([(start, end)]),
             allowed_s=allowed_s,
         )

@@ -109,17 +109,11 @@ def _rules(gate: Record) -> Iterator[Item]:
         (Mark.FAILED, "failed") if gate["answer"] == "do not launch" else (Mark.UNKNOWN, "not evaluated")
     )
     decisive = [rule for rule in rules if rule["status"] == status]
-    shown = [trial_name(one) for one in gate["trials"] if one["verdict"] == "violated"]
-    for rule in decisive:
-        reasons = [reason for reason in reasons if reason not in rule["evidence"]]
-        # Evidence that begins with the name of a violated trial repeats what that trial's items show.
-        repeated = {text: name for text in rule["evidence"] for name in shown if text.startswith(f"{name}: ")}
-        evidence = [text for text in rule["evidence"] if text not in repeated]
-        for one in filter(_has_failed, gate["trials"]):
-            quote = f"; {trial_name(one)}: {''.join(one['reasons'][:1])}"
-            evidence = [text.removesuffix(quote) for text in evidence]
-        evidence += [f"see {abbreviate([*dict.fromkeys(repeated.values())], 6)}"] if repeated else []
-        yield Item(mark, f"rule '{rule['rule']}' {status}: {_first(evidence)}")
+    reasons = [reason for reason in reasons if not any(reason in rule["evidence"] for rule in decisive)]
+    evidence = {rule["rule"]: _new_evidence(rule, gate) for rule in decisive}
+    yield from (Item(mark, f"rule '{name}' {status}: {_first(own)}") for name, own in evidence.items() if own)
+    if explained := [name for name, own in evidence.items() if not own]:
+        yield Item(mark, f"rules {status}: {', '.join(explained)}")
     if gate["answer"] != "launch":
         yield from (Item(mark, reason) for reason in reasons)
     if passed := [rule["rule"] for rule in rules if rule["status"] == "passed"]:
@@ -130,6 +124,19 @@ def _rules(gate: Record) -> Iterator[Item]:
         one["rule"] for one in rules if one["status"] == "not evaluated" and one not in decisive
     ]:
         yield Item(Mark.SKIPPED, f"rules not evaluated: {', '.join(unsettled)}")
+
+
+def _new_evidence(rule: Record, gate: Record) -> list[str]:
+    """Return a rule's evidence, without what the items of the failed trials have shown."""
+    if (rule["rule"], rule["status"], gate["pass"]["held"]) == ("held", "failed", "1"):
+        return []
+    evidence = list(rule["evidence"])
+    for trial in filter(_has_failed, gate["trials"]):
+        name, reason = trial_name(trial), "".join(trial["reasons"][:1])
+        evidence = [text.removesuffix(f"; {name}: {reason}") for text in evidence]
+        if trial["verdict"] == "violated":
+            evidence = [text for text in evidence if not text.startswith(f"{name}: ")]
+    return evidence
 
 
 def _first(statements: Sequence[str]) -> str:

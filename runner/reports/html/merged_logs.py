@@ -173,7 +173,8 @@ def telling_lines(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focu
 
 def _may_explain(kind: _Kind, focus: Focus) -> bool:
     if kind.level == INFO:
-        return kind.is_only_at_failing_nodes and len(kind.lines) >= MIN_REPEATS * len(focus.nodes)
+        at_failing_nodes = sum(line.node in focus.nodes for line in kind.lines)
+        return at_failing_nodes >= max(MIN_REPEATS * len(focus.nodes), 0.75 * len(kind.lines))
     return kind.level > WARNING or kind.persists or kind.example.node in focus.nodes
 
 
