@@ -22,6 +22,10 @@ CASES = {
         {"during", "after", "always"},
     ),
     "start-up line of an early node": ({"topic": "banner", "step": "restart two"}, set()),
+    "change in a stop of a roll": (
+        {"topic": "change", "step": "roll", "node": "n3", "at": 9.5},
+        {"during", "after", "always"},
+    ),
     "back-off": ({"step": "restart", "back_off_s": 40.0}, set()),
     "late host": ({"step": "pause", "lag_s": 1.5, "seed": 4}, set()),
     **{f"poll across a wipe {n}": ({"step": "wipe", "poll_s": SLOW, "seed": n}, set()) for n in range(3)},

@@ -84,13 +84,14 @@ class ValueChanges:
 
     def _across(self, process: Process, until: float) -> Iterator[ValueChange]:
         """Compare a new process's value at ``until`` with its predecessor's, unless it followed others."""
-        (old_date, old), *later = self._memory.values(self._fact, self._node, process.predecessor_until)
+        before = min(process.predecessor_until, self._view.last_before(self._node, self._claimed.start))
+        (old_date, old), *later = self._memory.values(self._fact, self._node, before)
         reports = [(date, value) for date, value in later if date <= until]
         if old_date > process.predecessor_until or not reports or reports[-1][1] == old:
             return
         date, new = reports[-1]
         first_report = self._first_report(self._node, process)
-        started_with_it = reports[0][1] == new and reports[0][0] <= first_report
+        started_with_it = reports[0][1] == new and process.predecessor_until < reports[0][0] <= first_report
         others = list(self._changes_elsewhere(process.predecessor_stopped, date))
         familiar = {old, *(reached for _, _, reached in others)}
         had_settled = reports[0][0] > first_report or any(value in familiar for _, value in reports[:-1])

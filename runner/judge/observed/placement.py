@@ -16,6 +16,9 @@ from runner.judge.observed.node_states import NodeStates, State
 from runner.judge.observed.process_index import ProcessIndex
 from runner.judge.observed.visibility import Visibility
 
+START_NOTICED_S = 1.0
+"""How late an agent may notice a process that a platform has started."""
+
 
 class Side(Enum):
     """Where an observation lies, relative to an edge."""
@@ -102,9 +105,10 @@ class Placement:
     def _successor(self, node: str, started: float) -> Process:
         if known := self._successors.get((node, started)):
             return known
-        # A start may be noticed late, so the exit bounds the old process's reports.
+        # A start may be noticed late, so its command and the exit bound the old process's reports.
         stopped, exited = self._run.processes.end_before(node, started)
-        process = Process(started, stopped, exited, self.last_before(node, exited))
+        commands = (one.commanded for one in self._run.states.starts(node) if one.commanded <= started)
+        process = Process(started, stopped, exited, self.last_before(node, max([exited, *commands])))
         if self._dates and self._dates[-1] > started:
             self._successors[node, started] = process
         return process
@@ -122,4 +126,5 @@ class Placement:
         if is_replaced(date):
             return Side.AFTER
         has_exited = commanded <= run.processes.end_before(node, answered)[1] < answered
-        return Side.AMBIGUOUS if has_exited or is_replaced(answered) else Side.BEFORE
+        is_due = any(commanded <= one.began <= answered + START_NOTICED_S for one in run.states.starts(node))
+        return Side.AMBIGUOUS if (has_exited and is_due) or is_replaced(answered) else Side.BEFORE

@@ -265,7 +265,8 @@ class _Prefixes:
 
     def _counts_from(self, node: str) -> float:
         """Return the earliest time at which reading a pre-fault block again proves it intact."""
-        return max(self._view.span_start, self._fault_times[-1], self._view.process(node).started)
+        starts = (one.started for one in self._view.successors(node))
+        return max(self._view.span_start, self._fault_times[-1], *starts)
 
     def _decreased_after(self, node: str, t: float) -> bool:
         newest_first = reversed(self._memory.decreases.get(self._fact, []))

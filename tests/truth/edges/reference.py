@@ -12,6 +12,8 @@ from tests.truth.edges.scripts import BEGIN, LASTING, Script
 
 COMMAND_S = 0.008
 """How long the agents take to carry out a command, so that an edge is no sharper than this."""
+START_NOTICED_S = 1.0
+"""A response this shortly before the report of a start may be from the new process."""
 REREAD_S = 5.0
 """The resolution of ``prefix_intact``."""
 
@@ -52,7 +54,8 @@ def seen_between(script: Script, responses: Sequence[Poll]) -> tuple[float, floa
         return script.at, script.at + LOG_READ_S * (script.topic == "line")
     own = script.outages.get(script.node)
     started = own.started if own else inf
-    certain = [poll for poll in responses if not poll.sent <= started <= poll.answered + ROUND_S]
+    unsure_s = ROUND_S + START_NOTICED_S * (script.step == "wipe")
+    certain = [poll for poll in responses if not poll.sent <= started <= poll.answered + unsure_s]
     earlier = [poll for poll in certain if poll.read < script.at]
     first = next((poll for poll in certain if poll.read >= script.at), None)
     if first is None or not earlier or script.size < inf or (script.step, script.node) == ("leave", "n3"):
