@@ -8,6 +8,7 @@ from pathlib import Path
 
 from faults.name_lists import abbreviate
 from runner.records.log_templates import log_template
+from runner.records.verdict import Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
 from runner.reports.digest import omissions
 from runner.reports.digest.log_quote import log_quotes
@@ -51,7 +52,7 @@ def trial_items(trial: Record, folder: Path | None) -> list[Item]:
         return [
             one for one in items if one.mark in ((Mark.FAILED, Mark.WARNING) if is_violated else _FAILURES)
         ]
-    mark = Mark.FAILED if trial["verdict"] == "violated" or trial["left_unwell"] else Mark.UNKNOWN
+    mark = Mark.FAILED if trial["verdict"] == "violated" or trial.get("left_unwell") else Mark.UNKNOWN
     reasons = ["it left the network unhealthy"] if trial["verdict"] == "held" else trial["reasons"]
     return [Item(mark, reason) for reason in reasons[:MAX_STATEMENTS]]
 
@@ -61,15 +62,19 @@ def _run_folder(trial: Record, folder: Path | None) -> Path | None:
 
 
 def _stored_verdict(trial: Record, folder: Path | None) -> Record | None:
-    """Return a trial's own verdict, unless the gate has judged the trial otherwise."""
+    """Return a trial's own verdict, unless it is damaged, or the gate has judged the trial otherwise."""
     run = _run_folder(trial, folder)
     verdict = (read_verdict(run) if run else None) or {}
+    try:
+        Verdict.from_json(verdict)
+    except VerdictError:
+        return None
     is_same = verdict.get("verdict") == trial["verdict"] != "held"
     return verdict if is_same and verdict.get("reasons", [])[:1] == list(trial["reasons"][:1]) else None
 
 
 def _has_failed(trial: Record) -> bool:
-    return bool(trial["verdict"] != "held" or trial["left_unwell"])
+    return bool(trial["verdict"] != "held" or trial.get("left_unwell"))
 
 
 def _failures(gate: Record, folder: Path | None) -> Iterator[Item]:
