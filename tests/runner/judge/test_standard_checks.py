@@ -132,7 +132,7 @@ def test_the_nodes_of_an_idle_chain_must_end_at_the_same_height(ahead, outcome):
 
 
 @pytest.mark.parametrize("rate", [1, 2, 20])
-@pytest.mark.parametrize(("refuses_from", "outcome"), [(END, "held"), (35, "violated")])
+@pytest.mark.parametrize(("refuses_from", "outcome"), [(100, "held"), (35, "violated")])
 def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_from, outcome):
     def answer(node, due):
         return ("refused", "full") if node == "n1" and due > refuses_from else ("ok", 4.0)
@@ -143,10 +143,10 @@ def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_fr
         "workload": {"name": "payments", "send": "transactions", "rate": f"{rate}/s"},
         "timeline": [{"for": "4s", "isolate": "n4", "name": "split"}],
     }
-    journal = Journal(World(NODES, lambda t, node: chain(t)), END, zero=30.0).split(
+    journal = Journal(World(NODES, lambda t, node: chain(t)), 100.0, zero=30.0).split(
         31, 35, [NODES[:3], ["n4"]]
     )
-    Load(NODES, END, at=1.0, rate=rate, answer=answer).write(journal)
+    Load(NODES, 100.0, at=1.0, rate=rate, answer=answer).write(journal)
     journal.add("load_control", 2.0, load="payments", request="send")
     results = judge(load(document).scenario, journal.events()).expectations
     assert [one.verdict for one in results if one.name.startswith("full recovery")] == [outcome]
