@@ -244,7 +244,9 @@ class Evaluation:
         if last.seen is not Seen.FAILED:
             return excess is not None and excess.since <= closes and self.recovery.start is not None
         had_recovered = self.recovery.has_lasted or (self.recovery.relapse is not None and bool(self._leak))
-        return had_recovered and self.frame.excused_from <= last.start <= closes and t < self._followed_until
+        lead_s = resolution_s(self.frame.sample_s) + self.frame.sample_s if self._leak else 0.0
+        is_excused = self.frame.excused_from - lead_s <= last.start <= closes
+        return had_recovered and is_excused and t < self._followed_until
 
     @cached_property
     def late_recovery(self) -> Recovery:

@@ -105,3 +105,7 @@ def test_a_stage_is_timed_like_the_recovery_itself():
 @pytest.mark.parametrize(("later", "verdict"), [([(10, 99)], "violated"), ([(11, 13), (14, 16)], "held")])
 def test_peaks_that_fill_most_of_the_baseline_are_not_its_level(later, verdict):
     assert result(run(high((3.7, 5.7), (6.7, 8.2), *later), 25), BOUNDS[0], within="2s").verdict == verdict
+
+
+def test_a_leak_that_begins_just_before_a_later_fault_is_followed_past_it():
+    assert result(run(high((18.2, 99))).split(19.5, 24, SIDES, "later"), BOUNDS[0]).verdict == "violated"
