@@ -14,6 +14,7 @@ _BY_FOLDER = {
     "avalanche": "networks/test_avalanche.py::test_the_gate_plans_every_scenario",  # CI has no avalanchego
     "cosmos": _UPGRADE + "[cosmos]",
     "deploy": "system/test_deploy.py::test_the_shipped_gate",
+    "standard": "system/test_examples.py::test_the_launch_gate*[standard/gate]",
     "known-bugs": "networks/test_known_bugs.py::test_scenario_reproduces_the_symptom*[{name}]",
     "spacemesh/live": "networks/test_spacemesh_live.py::test_planned_fault*[{name}]",  # not run in CI
     "ethereum": "networks/test_ethereum.py::test_planned_first_fault*[{name}]",  # not run in CI

@@ -17,8 +17,9 @@ SCENARIOS = ROOT / "scenarios"
 
 
 @pytest.mark.timeout(1900)
-def test_the_launch_gate_example_decides_to_launch(tmp_path):
-    gate = SCENARIOS / "gates/launch.yaml"
+@pytest.mark.parametrize("name", ["gates/launch", "standard/gate"])
+def test_the_launch_gate_example_decides_to_launch(tmp_path, name):
+    gate = SCENARIOS / f"{name}.yaml"
     ended = seatrial("gate", str(gate), "--out", str(tmp_path), "--json", within_s=1800)
     assert ended.code == 0, str(ended)
     assert ended.verdict["answer"] == "launch"
