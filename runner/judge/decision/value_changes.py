@@ -30,7 +30,10 @@ class ValueChanges:
         self._claimed = view.claimed(node)
 
     def __iter__(self) -> Iterator[ValueChange]:
-        view, opening = self._view, self._view.last_before(self._node, self._view.since)
+        view = self._view
+        opening = (
+            view.last_before(self._node, view.since) if view.phase in ("during", "after") else view.since
+        )
         baseline_date, is_opening_excused = self._baseline_date(opening)
         processes = self._claimed.new_processes
         for process, following in zip(processes, [*processes[1:], None], strict=False):

@@ -88,7 +88,7 @@ class Placement:
     def last_before(self, node: str, edge: float) -> float:
         """Return the date up to which a node's reports certainly precede an edge."""
         latest = bisect_right(self._dates, edge) - 1
-        if latest >= 0 and self.answered(node, self._dates[latest]) >= edge:
+        if latest >= 0 and self.answered(node, self._dates[latest]) > edge:
             return nextafter(self._dates[latest], -inf)
         return edge
 
