@@ -190,7 +190,7 @@ def _step_schema(fields: Schema, fault_classes: Any, def_names: dict[type[BaseMo
         "properties": properties,
         "additionalProperties": False,
         "oneOf": choices,
-        "dependentRequired": {"when": ["within"]},
+        "anyOf": [{"required": ["at"]}, {"required": ["when", "within"]}, {"not": {"required": ["when"]}}],
     }
 
 
