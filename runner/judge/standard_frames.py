@@ -93,7 +93,12 @@ def standard_frames(
         yield StandardFrame(expectation, frame)
         return
     groups = groups_of(index, proofs)
-    for opens, closes, steps in _waiver_periods(expectation, groups, frame):
+    # The final stop belongs to no step. Its window needs the last samples, from after the recovery.
+    judges_final_stop = (
+        index.judged_until > index.closed and conditions(expectation)[0].predicate.name == "no_crash"
+    )
+    waived_until = frame.closes - 2 * frame.sample_s if judges_final_stop else frame.closes
+    for opens, closes, steps in _waiver_periods(expectation, groups, frame, waived_until):
         part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
         events_until = index.judged_until if closes == frame.closes else closes
         part = replace(part, event_period=(opens, events_until) if events_until > closes else None)
@@ -102,7 +107,7 @@ def standard_frames(
 
 
 def _waiver_periods(
-    expectation: Expectation, groups: Sequence[FaultGroup], frame: Frame
+    expectation: Expectation, groups: Sequence[FaultGroup], frame: Frame, waived_until: float
 ) -> Iterator[tuple[float, float, Collection[str]]]:
     """Split the run where the waived steps change. A step counts until a later group of faults begins."""
     waived = {step for waiver in expectation.waivers for step in waiver.steps}
@@ -113,6 +118,8 @@ def _waiver_periods(
             active = active | waived & {fault.step}
             if active != changes[-1][1]:
                 changes.append((max(fault.start, changes[-1][0]), active))
+    if changes[-1][1]:
+        changes.append((max(waived_until, changes[-1][0]), set()))
     for (opens, steps), (closes, _) in pairwise([*changes, (frame.closes, set())]):
         if closes > opens:
             yield opens, closes, steps

@@ -36,6 +36,7 @@ def unstopped_versions(
     own = [waiver for waiver in waivers if waiver.check == "graceful_stop"]
     if not all(waiver.nodes for waiver in own):
         return []
+    own += (waiver for waiver in waivers if waiver.check == "no_crash" and not waiver.steps)
     waived = [name for waiver in own for name in waiver.nodes]
     joins, found = index.model_timeline.joins(), []
     for group in (group for group in network.groups if not group.helper):
@@ -51,7 +52,7 @@ def unstopped_versions(
         stopped = {
             declared_version(index, group, stop.node, stop.process_started)
             for stop in index.processes.graceful_stops
-            if stop.node in group.members and stop.outcome in _JUDGED
+            if stop.node in members and stop.outcome in _JUDGED
         }
         for version in (version for version in ran if version not in stopped):
             nodes = tuple(node for node in members if declared_version(index, group, node, inf) == version)

@@ -115,9 +115,10 @@ def test_format_2_judges_the_stop_of_a_version_that_no_step_stops(trial, tmp_pat
         ["sh", "-c", f"trap '{one}' TERM; echo ready; sleep {n} & wait"]
         for one, n in (("exit 0", 3600), (handler, 3601))
     )
+    waiver = {"check": "no_crash", "steps": "upgrade", "reason": "the old version may crash in its stop"}
     group = {"group": "a", "run": old, "versions": {"new": {"run": new}}}
     _, verdict = run_locally(
-        trial, tmp_path, [group], seatrial=2, timeline=[{"upgrade": {"to": "new"}}], expect=[]
+        trial, tmp_path, [group], seatrial=2, timeline=[{"upgrade": {"to": "new"}}], expect=[], waive=waiver
     )
     assert verdict["verdict"] == outcome
     assert [stop["outcome"] for stop in verdict["stops"]] == [

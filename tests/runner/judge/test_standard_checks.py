@@ -2,8 +2,10 @@
 
 import pytest
 
-from runner.judge.judge import judge
+from runner.judge.judge import index_of, judge
+from runner.judge.unstopped_versions import unstopped_versions
 from runner.scenario import load
+from runner.scenario.waivers import waivers_of
 from tests.builders import journals
 from tests.builders.journals import Journal, World, names
 from tests.builders.workload_events import Load
@@ -150,3 +152,17 @@ def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_fr
     journal.add("load_control", 2.0, load="payments", request="send")
     results = judge(load(document).scenario, journal.events()).expectations
     assert [one.verdict for one in results if one.name.startswith("full recovery")] == [outcome]
+
+
+def test_the_final_stop_avoids_nodes_whose_crashes_are_waived():
+    scenario = load(
+        {
+            "seatrial": 2,
+            "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}},
+            "timeline": [{"for": "4s", "isolate": "n4"}],
+            "waive": {"check": "no_crash", "nodes": ["n1", "n4"], "reason": "known"},
+        }
+    ).scenario
+    index, _ = index_of(Journal(World(NODES), 10.0).events())
+    (version,) = unstopped_versions(index, scenario.network, waivers_of(scenario))
+    assert version.nodes == ("n2", "n3")
