@@ -43,9 +43,12 @@ class FinalRecovery:
         waited_s = now - self._settled_at
         if len(history.roster.nodes) > MAX_JUDGED_NODES:
             return waited_s >= max(HOLD_S, history.hold_s())
+        if waited_s > max(LATE_EVIDENCE_S, 3 * history.hold_s()):
+            return True
         if not self._is_decided and now >= self._next_check_at:
             self._next_check_at = now + max(1.0, waited_s / 2)
             scenario = replace(self._watch.scenario, expect=(), abort=())
             results = judge(scenario, self._events, stages=False, only_recovery=True).expectations
             self._is_decided = all(result.verdict != "unknown" for result in results)
-        return self._is_decided or waited_s > max(LATE_EVIDENCE_S, 3 * history.hold_s())
+            return False  # the samples that arrived meanwhile may show a relapse
+        return self._is_decided

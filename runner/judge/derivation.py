@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import pairwise
 from math import inf
 
 from runner.judge.decision import layer_split
 from runner.judge.decision.view import View
 from runner.judge.expressions import evaluate, predicates
 from runner.judge.findings.finding import Answer
+from runner.judge.observed.block_interval import MIN_GAPS_BESIDE_OUTLIER, OUTLIER
 from runner.predicates.chain.progress import IntervalPredicate
 from runner.predicates.connections.graph import adjacency
 from runner.records.standard_checks import Derived
@@ -16,7 +18,7 @@ from runner.scenario.model import Group, Scenario
 from runner.scenario.observe import facts_of, points_in, protocols_of, queries_of
 from runner.scenario.standard_checks import STEADY, idle_after_s, plain_facts
 from runner.scenario.waivers import conditions
-from runner.scenario.windows import BEFORE_WITHIN_S
+from runner.scenario.windows import BEFORE_WITHIN_S, HOLD_S
 
 PATIENCE_S = 10.0
 """How long responding nodes have to connect, to agree on a plain value, or to report a further point."""
@@ -45,6 +47,7 @@ class Derivation:
         self._responding_since = inf
         self._agreed_at: dict[str, float] = {}
         self._has_graph = False
+        self._rest_s = 0.0
 
     def update(self, view: View, *, all_respond: bool) -> Derived:
         """Return the conclusions as of the view's sample."""
@@ -58,6 +61,7 @@ class Derivation:
         for fact, check in self._plain.items():
             if evaluate(check, view).answer is not Answer.VIOLATED:
                 self._agreed_at[fact] = now
+        self._rest_s = max(self._rest_s, _latest_rest_s(view))
         is_idle = (
             self._idle_after_s is not None and min(waited_s, now - last_rise(view)) >= self._idle_after_s
         )
@@ -73,6 +77,7 @@ class Derivation:
                 for fact in self._plain
                 if min(waited_s, now - self._agreed_at.get(fact, -inf)) >= PATIENCE_S
             ),
+            rest_s=self._rest_s,
             idle=is_idle,
             unconnected=waited_s >= PATIENCE_S and not self._has_graph,
         )
@@ -94,6 +99,14 @@ class Derivation:
             if is_overdue and all(view.fact(node, fact) is None for node in group.members):
                 was_reported = any(node in view.of_layer(node).memory.series(fact) for node in group.members)
                 yield from () if was_reported else (fact,)
+
+
+def _latest_rest_s(view: View) -> float:
+    """Return the pause before the latest block, if it followed steady growth and outlasted the stall time."""
+    estimator = view.memory.interval_estimators.get("height")
+    gaps = [later - earlier for (earlier, _), (later, _) in pairwise(estimator.rises if estimator else ())]
+    is_rest = len(gaps) > MIN_GAPS_BESIDE_OUTLIER and gaps[-1] > max(HOLD_S, OUTLIER * max(gaps[1:-1]))
+    return round(gaps[-1], 1) if is_rest else 0.0
 
 
 def last_rise(view: View) -> float:

@@ -43,6 +43,7 @@ class Frame:
     run_end: float = inf
     cut_short: str = ""
     """Why the run ended before the window closed, if it did."""
+    cut_short_remedy: str = field(default="repeat the run and let it finish", kw_only=True)
     unfinished: str = field(default="", kw_only=True)
     """Why a pass does not count: the window's rolling fault did not reach all its targets."""
     ran_to_plan: bool = True

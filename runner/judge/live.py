@@ -44,7 +44,7 @@ from runner.predicates.predicate import Answer, Finding
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario, That
 from runner.scenario.standard_checks import HOLD_S, RECOVERY, STEADY, bind
-from runner.scenario.waivers import for_steps
+from runner.scenario.waivers import conditions, for_steps
 from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
 
 LATER_S = 1.0
@@ -191,9 +191,17 @@ class LiveJudge:
         if recovery is None:
             return RecoveryStatus(has_recovered=now >= groups[-1].end + HOLD_S)
         is_closed = recovery.is_closed(now - LATER_S)
-        has_recovered = recovery.has_recovered or (is_closed and recovery.state.has_lasted)
+        has_recovered = recovery.state.has_lasted if is_closed else self._has_outlasted_hold(recovery)
         unmet = "" if recovery.last.answer is Answer.HELD else recovery.last.reason
         return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet)
+
+    def _has_outlasted_hold(self, recovery: LiveRecovery) -> bool:
+        """A halt shows only after the stall time, so it takes a later block to rule out one in the hold."""
+        start, snapshot = recovery.state.start, self.history.snapshot
+        if not recovery.has_recovered or start is None or snapshot is None:
+            return False
+        must_grow = any(one.predicate.name == "progress" for one in conditions(recovery.expectation))
+        return not must_grow or last_rise(self._timeline_view(snapshot)) >= start + HOLD_S
 
     def awaits_own_recovery(self, now: float) -> bool:
         """Return whether an explicit ``after`` of a single step is still open, and has not been met."""

@@ -97,7 +97,7 @@ def _timing_caveats(window: Window, evaluation: Evaluation, start: float) -> lis
         fault, *_ = min(frame.others.excusing, key=lambda period: period[1])
         excused = f"; the condition then failed in {len(failures) - len(brief)} samples"
         caveats.append(f"a relapse does not count once '{fault}' is active" + excused * (failures != brief))
-    if frame.cut_short:
+    if frame.cut_short and not window.expectation.standard:
         watched = f"{window.end - frame.opens:.0f} of {frame.closes - frame.opens:.0f} s"
         caveats.append(f"the run ended early, so the recovery was watched for {watched}")
     if (earlier := evaluation.without_gaps().recovery.start) is not None and earlier < start:

@@ -16,6 +16,7 @@ from runner.judge.outcome import abnormal_end
 from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
+from runner.records.standard_checks import AppliedWaiver
 from runner.scenario.model import All, Expectation, Network, Scenario
 from runner.scenario.waivers import conditions, for_steps, without_nodes
 
@@ -168,4 +169,13 @@ def _recoveries(
             run_end=until,
             cut_short=frame.cut_short if was_stopped else "",
         )
-        yield StandardFrame(owed, watched, not is_last and until < frame.closes + 2 * frame.stall_s)
+        is_interrupted = not is_last and until < frame.closes + 2 * frame.stall_s
+        if is_interrupted and _waivers(expectation, groups[number]) - _waivers(expectation, group):
+            step, is_interrupted = groups[number].faults[0].step, False
+            remedy = f"start '{step}' later, because a waiver keeps its recovery from deciding for both"
+            watched = replace(watched, cut_short=f"'{step}' began", cut_short_remedy=remedy)
+        yield StandardFrame(owed, watched, is_interrupted)
+
+
+def _waivers(expectation: Expectation, group: FaultGroup) -> set[AppliedWaiver]:
+    return {one for one in expectation.waivers if any(fault.step in one.steps for fault in group.faults)}

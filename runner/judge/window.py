@@ -432,7 +432,7 @@ class Window:
 
     def incomplete(self) -> Resolution:
         """Return the result of a window that the end of the run cut short."""
-        return unknown(f"{self.frame.cut_short} before the window closed", "repeat the run and let it finish")
+        return unknown(f"{self.frame.cut_short} before the window closed", self.frame.cut_short_remedy)
 
     def unobserved_end(self) -> Resolution | None:
         """Return an unknown result if sampling stopped well before the window closed."""

@@ -231,7 +231,9 @@ def _recovery_conditions(scenario: Scenario) -> Iterator[Condition]:
         yield no_graph if derived.unconnected else _named(Connected())
         yield from _agreements(scenario)
     for fact in ("height", "finalized"):
-        for check in _on_fact(scenario, Progress, fact, interval=_epoch(network, fact)):
+        for check in _on_fact(
+            scenario, Progress, fact, interval=_epoch(network, fact) or _paced(derived, fact)
+        ):
             yield _idle(network, "progress") if derived.idle and isinstance(check, Named) else check
     for load in scenario.workload:
         yield _named(EachServes(load=load.name, each=True, share=f"{SERVED_SHARE:.0%}", latency=load.timeout))
@@ -270,6 +272,12 @@ def _epoch(network: Network, fact: str) -> Duration | None:
     """Return the interval of a fact that counts epochs, which would take too long to measure."""
     counts_epochs = any(one.units.get(fact) == "epoch" for own in _queries(network).values() for one in own)
     return Duration(1, "epoch") if counts_epochs and "epoch" in network.units else None
+
+
+def _paced(derived: Derived, fact: str) -> Duration | None:
+    """Return an interval whose stall time covers the rest that the healthy chain took."""
+    pause_s = derived.rest_s if fact == "height" else max(derived.rest_s, derived.pause_s)
+    return Duration(pause_s / 2) if derived.rest_s else None
 
 
 def _idle(network: Network, check: str) -> NotChecked:

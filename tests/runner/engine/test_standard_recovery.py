@@ -46,3 +46,12 @@ def test_a_host_stall_extends_only_a_recovery_that_fails(monkeypatch, tmp_path, 
     monkeypatch.setattr(StallExtension, "feed", lambda self, event: setattr(self, "_lost_s", 20.0))
     _, stalled_end = run_with_silence(monkeypatch, tmp_path / "stalled", silent_s)
     assert (stalled_end > end + 5) == is_extended
+
+
+def test_a_halt_late_in_the_hold_is_followed_to_the_deadline(monkeypatch, tmp_path):
+    monkeypatch.setitem(SCENARIO, "timeline", SPLITS[:1])
+    (_, healed, *_), _ = run_with_silence(monkeypatch, tmp_path / "healthy", 0)
+    with simulated_run(monkeypatch, tmp_path, **SCENARIO) as run:
+        run.hosts.halts_at = healed + HOLD_S - 0.5
+        run.end()
+        assert run.when("end")[0] >= healed + DEADLINE_S

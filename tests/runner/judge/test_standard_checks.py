@@ -166,3 +166,14 @@ def test_the_final_stop_avoids_nodes_whose_crashes_are_waived():
     index, _ = index_of(Journal(World(NODES), 10.0).events())
     (version,) = unstopped_versions(index, scenario.network, waivers_of(scenario))
     assert version.nodes == ("n2", "n3")
+
+
+def test_a_later_waiver_does_not_cover_a_recovery_that_its_step_interrupted():
+    waivers = [{"check": check, "steps": "crash", "reason": "slow"} for check in ("agree", "progress")]
+    assert verdict_of(DEFECTS["stuck node"][0], recovery="40s", waive=waivers).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize(("pause_s", "outcome"), [(8, "held"), (20, "violated")])
+def test_a_pause_that_the_healthy_chain_took_is_no_halt(pause_s, outcome):
+    verdict = verdict_of(lambda t, node: chain(min(t, max(29, t - pause_s))), {"rest_s": 8.0}, recovery="4s")
+    assert verdict.verdict == outcome, verdict.reasons
