@@ -88,9 +88,11 @@ class Placement:
     def last_before(self, node: str, edge: float) -> float:
         """Return the date up to which a node's reports certainly precede an edge."""
         latest = bisect_right(self._dates, edge) - 1
-        if latest >= 0 and self.answered(node, self._dates[latest]) > edge:
-            return nextafter(self._dates[latest], -inf)
-        return edge
+        if latest < 0:
+            return edge
+        date = self._dates[latest]
+        answered = self.answered(node, date)
+        return nextafter(date, -inf) if answered >= edge and answered > date else edge
 
     def first_after(self, node: str, fact: str, edge: float) -> float:
         """Return the date from which a node's value of a fact certainly follows an edge; inf if not yet."""
