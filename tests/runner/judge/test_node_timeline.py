@@ -133,5 +133,8 @@ def test_the_documented_duties_are_those_of_the_code():
     for state in State:
         (row,) = re.findall(rf"^\| (?:\*also\* )?{state.value} \|.*", page, re.M)
         cells = [cell.strip() for cell in row.split("|")[3:-1]]
-        excused = [duties for duties, cell in zip(columns, cells, strict=True) if cell != "owed"]
+        excused = [
+            {duty for duty in duties if cell not in ("owed", duty.value)}
+            for duties, cell in zip(columns, cells, strict=True)
+        ]
         assert set().union(*excused) == NOT_OWED[state]

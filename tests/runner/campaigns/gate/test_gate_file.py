@@ -106,7 +106,7 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
         (gate(more="undisturbed: true"), (4, 14), "true is not a number"),
         (gate(more="reset: {run: make fresh}"), (4, 14), "write [make, fresh]"),
         (gate(more="reset: {run: make stop; make}"), (4, 14), "write [sh, -c, 'make stop; make']"),
-        (gate().replace("1", "'1'"), (1, 11), "write 1"),
+        (gate().replace("1", "'1'"), (1, 11), "without quotes"),
         (gate().replace(": x", ":\u00a0x"), (2, 6), "no-break space"),
         (gate().replace("x\n", "x\n\u2013 y\n"), (3, 1), "type a plain '-'"),
         ("```yaml\n" + gate(), (1, 1), "Markdown code fence: remove it"),

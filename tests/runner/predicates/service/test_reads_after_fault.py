@@ -5,8 +5,8 @@ import pytest
 from runner.judge.judge import judge
 from tests.builders.journals import expect, scenario
 from tests.runner.judge.test_membership import change
-from tests.runner.predicates import test_linearizable as registers
-from tests.runner.predicates import test_workload_coverage as keys
+from tests.runner.predicates.service import test_linearizable as registers
+from tests.runner.predicates.service import test_workload_coverage as keys
 
 
 def verdict(journal, expectation):
