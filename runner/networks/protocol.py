@@ -49,6 +49,14 @@ class Waiver(Values):
     fact: str | None = None
     """Fact for which to waive ``agree``, ``progress``, ``no_conflict`` or ``never_back``. Default: all."""
 
+    @model_validator(mode="before")
+    @classmethod
+    def _reject_bare_check(cls, value: Any) -> Any:
+        if isinstance(value, str):
+            check = value if value in CHECKS else "CHECK"
+            raise ValueError(f"a waiver needs a check and a reason: write {{check: {check}, reason: WHY}}")
+        return value
+
     @model_validator(mode="after")
     def _has_valid_scope(self) -> Self:
         if self.fact and self.check not in _BY_FACT:

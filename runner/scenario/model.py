@@ -194,6 +194,16 @@ class Roll(Modifier):
     batch: Annotated[int, Field(ge=1)] = 1
     """Number of targets in each batch."""
 
+    @model_validator(mode="before")
+    @classmethod
+    def _reject_true(cls, value: Any) -> Any:
+        if value is True:
+            raise ValueError(
+                "true is not a roll: write 'roll: {}' to wait for each recovery (format 2), "
+                "or an interval such as 'roll: 10s'"
+            )
+        return value
+
     @property
     def awaits_recovery(self) -> bool:
         """Whether the standard checks decide when the next batch starts."""

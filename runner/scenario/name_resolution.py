@@ -203,12 +203,13 @@ def _check_target(mention: Mention, names: Names, context: Context) -> None:
 
 
 def _name_hint(unknown: str, names: Names) -> str:
-    """Suggest a fix for an unknown name: a zone, a node name prefix or a similar name."""
+    """Suggest a fix for an unknown name: a zone, a node name prefix, a similar name or a fact."""
     if unknown in names.zones:
         return f": it is a zone, write {{zone: {unknown}}}"
     if any(name.startswith(unknown) and name[len(unknown) :].isdigit() for name in names.nodes):
         return f": nodes are called {unknown}1 and so on; write '{unknown}*', or give them 'group: {unknown}'"
-    return spelling_hint(unknown, names.all())
+    by_fact = f": to select nodes by an observed fact, write {{where: {unknown}}}"
+    return spelling_hint(unknown, names.all()) or (by_fact if re.fullmatch("[a-z_]+", unknown) else "")
 
 
 def _check_step_target(selector: str, mention: Mention, names: Names, context: Context) -> None:

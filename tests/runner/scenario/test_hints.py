@@ -71,3 +71,17 @@ def test_quotes_are_blamed_only_if_the_number_would_be_valid(step, would_help):
 def test_a_command_in_one_string_is_shown_as_the_list_to_write(command, arguments):
     (problem,) = problems(f'network: {{driver: local, nodes: {{count: 2, run: "{command}"}}}}')
     assert yaml.safe_load(re.search(r"write (\[.*\])", problem.message)[1]) == arguments
+
+
+@pytest.mark.parametrize(
+    ("text", "wrong", "right"),
+    [
+        ("timeline: [{restart: nodes, %s}]", "roll: true", "roll: {}"),
+        ("timeline: [{restart: n1}]\nwaive: [%s]", "progress", "{check: progress, reason: WHY}"),
+        ("timeline: [{for: 3s, kill: %s}]", "synced", "{where: synced}"),
+    ],
+)
+def test_a_bare_value_is_shown_as_the_mapping_to_write(text, wrong, right):
+    (problem,) = problems(text % wrong)
+    assert right in problem.message
+    assert not problems(text % right)
