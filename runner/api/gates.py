@@ -23,6 +23,7 @@ from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
 from runner.networks.base import NetworkError
 from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.reports.formatting import count
 from runner.reports.gate import markdown
 
 if TYPE_CHECKING:
@@ -114,7 +115,7 @@ def gate(
     # The trials that a resumed gate has already run: as cached in its gate.json, and as found in its folder.
     cached_results = stored.cache.results if stored and stored.cache else ()
     earlier_count = len(stored.history.results) if stored else 0
-    session.note(f"{definition.name}: {definition.trials()} trials; {folder.path}")
+    session.note(f"{definition.name}: {count(definition.trials(), 'trial')}; {folder.path}")
 
     # Run the remaining trials, and decide.
     with session.running():

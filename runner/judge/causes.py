@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from math import inf
 
 from faults.fields import has_selector
 from faults.select import describe
@@ -16,18 +17,37 @@ from runner.records.cause import BOUND, Cause, Observation, observations
 from runner.scenario.model import All, Is, Named, Not, That
 
 
-def causes_of(window: Window, members: Sequence[Resolution]) -> tuple[Cause, ...]:
+def causes_of(window: Window, joint: Resolution, members: Sequence[Resolution]) -> tuple[Cause, ...]:
     """Return the causes of a violated window, without duplicates.
 
     An expectation may list several conditions, and ``members`` has the result of each. Normally the violated
     conditions are blamed. But they may be violated only in combination, for example if each held at some time
-    but never all at once. Then every condition that failed at some time is blamed.
+    but never all at once. Then every condition that failed at some time is blamed, except those that
+    had recovered before the failure that decided a recovery.
     """
     member_results = list(zip(window.member_tracks, members, strict=True))
     violated = [(track, result) for track, result in member_results if result.answer is Answer.VIOLATED]
-    blamed = violated or member_results
+    blamed = violated or [(track, joint) for track in _deciding_tracks(window, joint)] or member_results
     causes = [cause for track, result in blamed for cause in _causes(window, track, result)]
     return tuple(dict.fromkeys(causes))
+
+
+def _deciding_tracks(window: Window, joint: Resolution) -> list[Track]:
+    """Return the conditions of a recovery that failed in its decisive failure or relapse, or at its end."""
+    if window.phase != "after" or joint.failed_at is None:
+        return []
+    recovery, samples = window.so_far(window.joint_track).recovery, window.joint_track.all_results
+    passes = [one.t for one in samples if one.answer is Answer.HELD]
+    start = min(joint.failed_at, recovery.relapse.lost_at if recovery.relapse else inf)
+    end = next((t for t in passes if t > joint.failed_at), inf)
+    if joint.recurs and recovery.lapses:
+        start, end = min(start, recovery.lapses[0][0]), inf
+    return [
+        track
+        for track in window.member_tracks
+        if _lasting_failure(window, track, joint)
+        or any(start <= one.t < end and one.answer is Answer.VIOLATED for one in track.all_results)
+    ]
 
 
 def subject(leaf: Is | Named) -> Cause:
@@ -138,7 +158,7 @@ def _course(window: Window, track: Track, result: Resolution, failure: Finding) 
         until = " on" if end is None else f" to {end - frame.zero:.1f} s"
         tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
         repeats = ", and repeatedly" if result.recurs else ""
-        verb = "over its limit" if failure.allowed_s else "failed"
+        verb = f"over its limit of {round(failure.allowed_s, 1):g} s" if failure.allowed_s else "failed"
         return f"{verb} from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
     before, quote, after = result.reason.partition(failure.reason or result.reason)
     is_plain_miss = not (after or result.recurs or any(t > window.frame.deadline for t in passes))

@@ -133,7 +133,7 @@ def _with_evidence(
     return resolution._replace(
         coverage=tuple(dict.fromkeys([*member_coverage, *sample_coverage])),
         caveats=tuple(dict.fromkeys(caveats)),
-        causes=causes_of(window, member_results) if resolution.answer is Answer.VIOLATED else (),
+        causes=causes_of(window, resolution, member_results) if resolution.answer is Answer.VIOLATED else (),
     )
 
 

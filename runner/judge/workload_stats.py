@@ -97,6 +97,7 @@ def _longest_node_outage(
     outages = [
         replace(outage, node=stream.node)
         for stream in load.streams.values()
+        if not _is_read_only(stream, index)
         if (outage := _outage(load, [stream], index, joins.get(stream.node))) is not None
     ]
     longest = max(outages, key=_length_s, default=None)
@@ -104,6 +105,12 @@ def _longest_node_outage(
     if longest and network_outage and _length_s(longest) <= _length_s(network_outage) + SLOT_S:
         return None
     return longest
+
+
+def _is_read_only(stream: Stream, index: JournalIndex) -> bool:
+    """Return whether a node never acknowledged a request, and rejected them even before the faults."""
+    first_fault = min((fault.start for fault in index.occurrences.values()), default=index.start)
+    return not any(stream.served) and tally([(stream, stream.first, first_fault)]).rejected > 0
 
 
 def _length_s(outage: ClientOutage) -> float:

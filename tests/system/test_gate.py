@@ -65,7 +65,7 @@ def test_gate_fails_on_a_bug_while_its_control_trials_hold(gate, tmp_path):
     assert (series["split"]["held"], series["split"]["violated"]) == (2, 0)
     assert (series["buggy"]["held"], series["buggy"]["violated"]) == (0, 1)
     assert [s["undisturbed"] for s in series.values()] == [{"held": 1, "violated": 0}] * 2
-    assert "buggy: 1 of 1 trials violated, 0 allowed" in found["reasons"]
+    assert "buggy: 1 of 1 trial violated, 0 allowed" in found["reasons"]
     cases = [c.get("name") for c in ET.parse(tmp_path / "new/report.xml").iter("testcase")]
     assert len(cases) == len(set(cases)) == 6
     assert "do not launch" in (tmp_path / "new/page.md").read_text()

@@ -54,7 +54,9 @@ def no_damage(results: Sequence[Result]) -> Rule:
         elif early and not result.damage:
             rule.caveats.append(f"{result.trial}: {early[0]}")
     if results:
-        rule.support.append(f"none recorded in {count(len(results), 'trial')}")
+        waived = sum(one.waived for result in results for one in result.incidents)
+        found = f"only {count(waived, 'waived incident')}" if waived else "none"
+        rule.support.append(f"{found} recorded in {count(len(results), 'trial')}")
     return rule
 
 

@@ -14,6 +14,7 @@ from runner.campaigns.gate import coverage, damage, rules
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Baseline, Gate, Result
+from runner.reports.formatting import count
 
 GateOutcome = Literal["launch", "do not launch", "cannot tell"]
 
@@ -115,4 +116,4 @@ def _conclude(
     conclusive = sum(tally.held + tally.violated for tally in tallies)
     never_clause = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
     caveats = [text for rule in checked_rules for text in rule.caveats]
-    return "launch", [f"{held} of {conclusive} trials held{never_clause}", *caveats]
+    return "launch", [f"{held} of {count(conclusive, 'trial')} held{never_clause}", *caveats]

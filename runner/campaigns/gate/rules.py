@@ -73,11 +73,12 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
             rule.gaps.append(_describe_incomplete(tally))
         elif tally.passes:
             rule.support.append(
-                f"{name}: {tally.held} of {conclusive} trials held, {tally.wanted - allowed} required"
+                f"{name}: {tally.held} of {count(conclusive, 'trial')} held, "
+                f"{tally.wanted - allowed} required"
             )
         else:
             rule.failures.append(
-                f"{name}: {tally.violated} of {conclusive} trials violated, {allowed} allowed"
+                f"{name}: {tally.violated} of {count(conclusive, 'trial')} violated, {allowed} allowed"
             )
     return rule
 
@@ -96,9 +97,10 @@ def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
         held_count, violated_count = tally.undisturbed
         if violated_count:
             rule.failures.append(
-                f"{name}: {violated_count} of {held_count + violated_count} trials without any fault violated"
+                f"{name}: {violated_count} of {count(held_count + violated_count, 'trial')} "
+                "without any fault violated"
             )
-        text = f"{name}: {held_count} of {gate.undisturbed} trials without faults held"
+        text = f"{name}: {held_count} of {count(gate.undisturbed, 'trial')} without faults held"
         if held_count < gate.undisturbed:
             rule.gaps.append(text)
         else:
@@ -397,4 +399,5 @@ def records(gate: Gate, results: Sequence[Result], problems: Sequence[str]) -> R
 
 
 def _describe_incomplete(tally: Tally) -> str:
-    return f"{tally.series.name}: only {tally.held + tally.violated} of {tally.wanted} trials are conclusive"
+    trials = "1 trial is" if tally.wanted == 1 else f"{tally.wanted} trials are"
+    return f"{tally.series.name}: only {tally.held + tally.violated} of {trials} conclusive"

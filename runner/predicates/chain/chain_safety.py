@@ -56,7 +56,7 @@ def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
     if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
         return ()
     reason = (
-        "it has no query by $height, or the run ended early"
+        "it needs a query by $height at the end of the run"
         if view.memory.has_final_audit
         else "the journal is from an earlier version"
     )

@@ -78,4 +78,7 @@ def _unknown(verdict: Record) -> list[Record]:
 
 
 def _names(rows: Sequence[Record], noun: str) -> str:
-    return ", ".join(row["name"] for row in rows) if len(rows) < MAX_NAMED else count(len(rows), noun)
+    names = [row["name"] for row in rows]
+    if len(names) <= MAX_NAMED:
+        return ", ".join(names)
+    return f"{', '.join(names[:2])} and {count(len(names) - 2, f'more {noun}')}"

@@ -9,6 +9,7 @@ from runner.reports.digest.wording import joined, words
 from runner.reports.formatting import count, format_limit, format_names, format_recovered
 
 MAX_NAMED = 4
+NOTABLE_LAG_S = 0.5
 _LASTING = ("upgrade", "start")
 _ACTIONS = ("activity", "request")
 
@@ -41,11 +42,22 @@ def _fault(fault: Record) -> str:
     targets = format_names(fault["targets"]) if fault.get("targets") else ""
     sides = fault.get("sides", ())
     parts = [fault["kind"], "|".join(map(str, sides)) if len(sides) > 1 else targets]
-    spans = [(one.get("started_s"), one.get("ended_s")) for one in fault.get("intervals", ())]
-    if len(spans) == 1 and None not in spans[0] and not fault.get("permanent"):
-        seconds = round(spans[0][1] - spans[0][0], 1)
-        parts += [f"for {format_limit(seconds)}"] if seconds else []
+    if len(intervals := fault.get("intervals", ())) == 1 and not fault.get("permanent"):
+        parts.append(_duration(intervals[0]))
     return f"{fault['name']}: {' '.join(filter(None, parts))}"
+
+
+def _duration(interval: Record) -> str:
+    start, end, lag_s = interval.get("started_s"), interval.get("ended_s"), interval.get("leaked_s") or 0.0
+    if start is None or end is None or not (planned_s := round(end - start, 1)):
+        return ""
+    if lag_s < max(NOTABLE_LAG_S, planned_s / 10):
+        return f"for {format_limit(planned_s)}"
+    if start + lag_s >= end:  # the heal waited for the injection
+        end = interval.get("healed_s") or end
+    active_s = end - start - lag_s
+    active = format_limit(round(active_s, 1)) if active_s >= 0.1 else "under 0.1 s"
+    return f"for {active} ({format_limit(planned_s)} planned)"
 
 
 def _outcome(fault: Record) -> str:

@@ -53,9 +53,11 @@ def _about(verdict: Record) -> str:
 def _held(verdict: Record) -> Iterator[list[Item]]:
     """Yield the items of a held run in ever shorter forms."""
     warnings, omitted = list(omissions.incident_items(verdict.get("incidents", ()))), _omitted(verdict)
-    caveats = [(row, text) for row in verdict["expectations"] for text in row.get("caveats", ())]
-    texts = dict.fromkeys(f"{row['name']}: {text}" for row, text in caveats)
-    notes = [Item(Mark.NOTE, text) for text in texts]
+    by_caveat: dict[str, dict[str, None]] = {}
+    for row in verdict["expectations"]:
+        for text in row.get("caveats", ()):
+            by_caveat.setdefault(text, {})[row["name"]] = None
+    notes = [Item(Mark.NOTE, f"{', '.join(names)}: {text}") for text, names in by_caveat.items()]
     counted = [Item(Mark.NOTE, f"{count(len(notes), 'limit')} of the evidence: see the report")] * bool(notes)
     loads = [
         Item(Mark.NOTE, "; ".join([format_counts(name, load), *format_outages(load)[:1]]))

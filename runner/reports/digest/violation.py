@@ -110,7 +110,8 @@ def _with_versions(nodes: Iterable[str], versions: Mapping[str, str]) -> str:
     for node in sorted(nodes, key=lambda node: (node.rstrip("0123456789"), len(node), node)):
         by_version.setdefault(versions.get(node, ""), []).append(node)
     return " ".join(
-        format_names(own, 10) + (f" ({version})" if version else "") for version, own in by_version.items()
+        format_names(own, 10) + (f" ({version})" if version else "")
+        for version, own in sorted(by_version.items(), key=lambda item: not item[0])
     )
 
 

@@ -151,3 +151,11 @@ def test_requests_that_waited_for_funds_are_not_printed_as_refused():
     found = figures(answer=lambda node, due: ("refused", UNFUNDED) if due < 6 else ("ok", 4.0))
     assert found.refused
     assert "refused" not in format_counts("evm", asdict(found))
+
+
+@pytest.mark.parametrize(("since", "longest"), [(0, "n4"), (12, "n3")])
+def test_a_node_that_rejects_every_request_from_the_start_has_no_outage(since, longest):
+    def rejecting(node, due):
+        return ("refused", "status 403") if node == "n3" and due >= since else answer(node, due)
+
+    assert figures(answer=rejecting).node_outage.node == longest

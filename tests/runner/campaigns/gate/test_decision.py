@@ -95,7 +95,7 @@ def test_violated_control_trial_fails_the_gate_with_its_own_reason():
     found = decide(definition, results("a", "-", undisturbed=True))
     assert (found.answer, found.reasons[0]) == (
         "do not launch",
-        "a: 1 of 1 trials without any fault violated",
+        "a: 1 of 1 trial without any fault violated",
     )
 
 

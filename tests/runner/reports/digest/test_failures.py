@@ -7,11 +7,14 @@ from xml.etree import ElementTree as ET
 import pytest
 
 from runner.campaigns.gate import folder as gates
+from runner.campaigns.gate.damage import no_damage
 from runner.campaigns.gate.decision import decide
 from runner.judge.findings import advice
 from runner.judge.judge import judge
 from runner.judge.observed.hashes import short
 from runner.judge.remedies import fitted
+from runner.records.blind_spots import Incident
+from runner.reports.digest.gaps import undecided
 from runner.reports.digest.gate import gate_digest
 from runner.reports.digest.model import Mark
 from runner.reports.digest.run import run_digest
@@ -131,3 +134,56 @@ def test_a_table_wraps_instead_of_cutting_off_a_cell():
     lines = table_lines([("trials", "held", "check", "time"), row], 60, Paint(), labels=(0, 2))
     assert " ".join(lines[1:]).split() == " ".join(row).split()
     assert max(map(len, lines)) == len(lines[0]) == len(lines[-1]) == 60
+
+
+def test_a_recovery_that_fails_only_in_combination_does_not_blame_what_recovered_at_once():
+    def facts(t, node):
+        return {**chain(t), "early": not 10 < t < 15, "a": not 10 < t < 19, "b": not 19 <= t < 20.5}
+
+    text = NETWORK.replace(
+        "use: devnet}", "run: [x]}, observe: {http: /, ports: {p: 1}, facts: {early: e, a: a, b: b}}"
+    )
+    text += "timeline: [{at: 5s, for: 4s, partition: halves, name: split}]\n"
+    text += "expect: [{after: split, within: 5.5s, hold: 3s, that: [early, a, b]}]\n"
+    events = Journal(World(names(4), facts), 30).split(10, 14, SIDES).events()
+    (result,) = judge(load(text).scenario, events).expectations
+    assert [cause.fact for cause in result.causes] == ["b"]
+
+
+def test_each_node_has_the_version_of_its_own_failure():
+    def facts(t, node):
+        is_new = t >= {"n1": 8, "n2": 14}.get(node, 99)
+        return {**chain(t), "height": 4 if is_new else 5, "version": "v2" if is_new else "v1"}
+
+    checks = load(
+        NETWORK + "timeline: [{at: 1s, restart: n4}]\nexpect: [{always: {never_back: height}}]"
+    ).scenario
+    (result,) = judge(checks, Journal(World(names(4), facts), 20).events()).expectations
+    assert result.node_versions == {"n1": "v2", "n2": "v2"}
+
+
+@pytest.mark.parametrize(
+    ("lag_s", "shown"), [(0.1, "for 2 s,"), (1.5, "for 0.5 s"), (4.1, "for under 0.1 s")]
+)
+def test_the_duration_of_a_fault_leaves_out_a_slow_injection(lag_s, shown):
+    verdict = judge(scenario(), Journal(World(names(3)), 20).kill(8, 10, ["n1"]).events()).to_json()
+    verdict["faults"][0]["intervals"] = [{"started_s": 1, "ended_s": 3, "healed_s": 5.13, "leaked_s": lag_s}]
+    assert shown in run_digest(verdict).items[0].text
+
+
+@pytest.mark.parametrize("total", [4, 9])
+def test_many_undecided_checks_begin_with_their_names(total):
+    (item,) = undecided({"verdict": "violated"}, [{"name": name} for name in names(total)])
+    assert "n1, n2" in item.text
+
+
+def test_a_caveat_of_several_checks_is_shown_once():
+    rows = [{"name": name, "phase": "always", "caveats": ["no audit"]} for name in "ab"]
+    items = run_digest({"verdict": "held", "expectations": rows}).items
+    assert [item.text for item in items if item.mark is Mark.NOTE] == ["a, b: no audit"]
+
+
+def test_a_gate_does_not_deny_waived_damage():
+    (result,) = results("a", "+")
+    rule = no_damage([replace(result, incidents=(Incident("crash", 1.0, ("n1",), "", waived=True),))])
+    assert rule.support == ["only 1 waived incident recorded in 1 trial"]
