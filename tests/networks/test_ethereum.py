@@ -57,6 +57,14 @@ def test_planned_first_fault_targets_the_expected_nodes(name):
     assert [list(Counter(node[-1] for node in side).values()) for side in sides] == FIRST_FAULTS[name]
 
 
+def assert_held_as_far_as_recorded(verdict):
+    """The recordings are of format 1, which waits neither for the standard steady state nor its recovery."""
+    for result in verdict["expectations"]:
+        is_unrecorded = result["name"].startswith(("steady state", "full recovery"))
+        assert result["verdict"] in (("held", "unknown") if is_unrecorded else ("held",)), result["reason"]
+    assert all(fault["effective"] and (fault["healed"] or fault["permanent"]) for fault in verdict["faults"])
+
+
 def judge_recording(name, scenario, folder, capsys, recordings="ethereum_runs.tar.xz"):
     with tarfile.open(Path(__file__).with_name(recordings)) as archive:
         archive.extractall(folder, filter="data")
@@ -70,8 +78,8 @@ def judge_recording(name, scenario, folder, capsys, recordings="ethereum_runs.ta
 def test_a_recorded_run_holds_and_its_recovery_times_match_an_independent_poller(name, tmp_path, capsys):
     # The recording of 'halves' is shorter than the shipped deadline.
     scenario = None if name == "halves" else EXAMPLE / f"{name}.yaml"
-    code, verdict = judge_recording(name, scenario, tmp_path, capsys)
-    assert (code, verdict["verdict"]) == (0, "held"), verdict["reasons"]
+    _, verdict = judge_recording(name, scenario, tmp_path, capsys)
+    assert_held_as_far_as_recorded(verdict)
     assert not verdict.get("incidents")
     times = {e["name"]: e["recovery_s"] for e in verdict["expectations"] if e["name"] in RECORDED[name]}
     assert times == pytest.approx(RECORDED[name], abs=TWO_SAMPLES_S)
@@ -90,8 +98,8 @@ def test_rollback_is_detected_on_the_same_killed_geth_nodes_as_an_independent_po
 
 @pytest.mark.timeout(300)
 def test_the_recorded_fork_holds_and_its_times_match_the_beacon_nodes_logs(tmp_path, capsys):
-    code, verdict = judge_recording("fork", EXAMPLE / "fork.yaml", tmp_path, capsys, FORK_RUNS)
-    assert code == 0, verdict["reasons"]
+    _, verdict = judge_recording("fork", EXAMPLE / "fork.yaml", tmp_path, capsys, FORK_RUNS)
+    assert_held_as_far_as_recorded(verdict)
     times = {e["name"]: e["recovery_s"] for e in verdict["expectations"]}
     assert 0 <= times["forked"] - 170.5 <= 3.5  # these facts are polled every 2 s, and sampled every second
     assert 0 <= times["finality"] - 268.0 <= 3.5
