@@ -23,7 +23,7 @@ from runner.networks import drivers
 from runner.networks.local import LocalDriver
 from runner.observers.observer import Observer, Reading, Senseless, declare
 from runner.predicates.predicate import Answer, Predicate
-from runner.judge.findings.share import over_nodes
+from runner.predicates.share import over_nodes
 
 
 class Deafen(Fault, Targets, kind="deafen", short="of"):
