@@ -38,6 +38,7 @@ def printed(verdict, run, max_lines):
     return text
 
 
+@pytest.mark.long
 def test_a_pass_has_at_most_12_lines(runs, snapshot):
     texts = [printed(read_verdict(run), run, 12) for run in sorted(runs.glob("held/*"))]
     assert "\n".join(texts) == snapshot
