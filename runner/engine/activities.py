@@ -193,7 +193,8 @@ class Activities:
 
     def _poll_once(self) -> None:
         """Process queued events, kill an overdue worker, and renew the lease if the network is up."""
-        self._live.process_events()
+        with suppress(LinkError):  # rollbacks must run without the agents too
+            self._live.process_events()
         self._process.kill_if_overdue()
         if self._live.is_up:
             with suppress(LinkError):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Protocol
 
 from runner.engine.activities import Activities
@@ -43,12 +44,16 @@ def heal(live: HealContext) -> list[str]:
             if not link.awaited:
                 return unhealed
         except LinkError as error:
-            live.process_events()  # if the agent has exited, an event gives the reason
+            with suppress(LinkError):
+                live.process_events()  # if the agent has exited, an event gives the reason
             # ``away`` is a disconnect that may be temporary. Any other error ends the attempt.
             if error.kind != "away":
                 # The loss of an agent is already recorded in ``loss_reason``, so do not repeat it.
                 return [] if live.agent_events.loss_reason else [str(error)]
-        _await_hosts(live, link.awaited)
+        try:
+            _await_hosts(live, link.awaited)
+        except LinkError as error:
+            return [str(error)]
     return unhealed
 
 
