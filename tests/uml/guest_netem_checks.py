@@ -43,14 +43,14 @@ CORRUPTED_FRACTION = 236 / 242
 _CALM_S = 0.0015
 
 
-def load_modules() -> None:
+def load_modules(wanted: tuple[str, ...] = WANTED) -> None:
     """Load these modules and their dependencies, according to the modules' dependency list."""
     folder = MODULES / os.uname().release
     needs = dict(line.split(":", 1) for line in (folder / "modules.dep").read_text().splitlines())
     by_name = {Path(path).name.partition(".")[0]: path for path in needs}
     libc = ctypes.CDLL(None, use_errno=True)
     loaded: set[str] = set()
-    for name in WANTED:
+    for name in wanted:
         path = by_name[name]
         for one in [*reversed(needs[path].split()), path]:
             if one not in loaded:

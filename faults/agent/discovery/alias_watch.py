@@ -104,9 +104,10 @@ class AliasWatch:
         with open(path, "rb") as namespace, in_namespace(namespace.fileno()):
             if not conntrack.is_in_use():
                 return
+            status = conntrack.ANY_STATUS if conntrack.has_virtual_servers() else conntrack.DESTINATION_NAT
             client = conntrack.open_socket()
         with contextlib.closing(client):
-            yield from conntrack.translations(client, conntrack.DESTINATION_NAT)
+            yield from conntrack.translations(client, status)
             if self._remote:  # flows to a port that another host publishes
                 yield from conntrack.translations(client, conntrack.SOURCE_NAT)
 

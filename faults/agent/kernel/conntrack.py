@@ -11,6 +11,7 @@ from typing import NamedTuple
 from faults.agent.kernel import netlink
 
 SOURCE_NAT, DESTINATION_NAT = 0x10, 0x20
+ANY_STATUS = 0
 _NETLINK_NETFILTER = 12
 _GET = 1 << 8 | 1  # NFNL_SUBSYS_CTNETLINK, IPCTNL_MSG_CT_GET
 _ORIGINAL, _REPLY, _STATUS, _PROTOCOL_INFO, _STATUS_MASK = 1, 2, 3, 4, 26
@@ -39,15 +40,22 @@ def is_in_use() -> bool:
     return False
 
 
+def has_virtual_servers() -> bool:
+    """Return whether this namespace uses IPVS, which translates flows without setting a NAT bit."""
+    with contextlib.suppress(OSError), open("/proc/thread-self/net/ip_vs") as file:
+        return any(line.startswith(("TCP", "UDP", "FWM")) for line in file)
+    return False
+
+
 def open_socket() -> netlink.Netlink:
     """Open a socket for ``translations`` in this namespace. Raises OSError."""
     return netlink.Netlink(_NETLINK_NETFILTER, 1 << 18)
 
 
 def translations(client: netlink.Netlink, status: int) -> Iterator[list[Translation]]:
-    """Yield the flows that have the NAT bit ``status``, in batches. Raises OSError."""
+    """Yield the translated flows that have the bit ``status``, in batches. Raises OSError."""
     bits = struct.pack(">I", status)
-    request = bytes(4) + netlink.attr(_STATUS, bits) + netlink.attr(_STATUS_MASK, bits)
+    request = bytes(4) + (netlink.attr(_STATUS, bits) + netlink.attr(_STATUS_MASK, bits) if status else b"")
     client.socket.send(netlink.message(_GET, netlink.REQUEST | netlink.DUMP, request))
     while True:
         batch: list[Translation] = []
@@ -57,12 +65,14 @@ def translations(client: netlink.Netlink, status: int) -> Iterator[list[Translat
                 return
             fields = netlink.attributes(body[4:])
             flags = int.from_bytes(fields.get(_STATUS, b""), "big")
-            if flags & status:  # Linux before 5.15 does not filter
+            if flags & status == status:  # Linux before 5.15 does not filter
                 tcp = netlink.attributes(netlink.attributes(fields.get(_PROTOCOL_INFO, b"")).get(1, b""))
                 is_finished = bool(flags & _ASSURED) and tcp.get(1) in _CLOSED
                 with contextlib.suppress(KeyError):  # a protocol without ports
                     ends = *_ends(fields[_ORIGINAL]), *_ends(fields[_REPLY])
-                    batch.append(Translation(*ends, is_finished, is_udp=_PROTOCOL_INFO not in fields))
+                    flow = Translation(*ends, is_finished, is_udp=_PROTOCOL_INFO not in fields)
+                    if status or flow.dialled != flow.server:
+                        batch.append(flow)
         yield batch
 
 
