@@ -49,6 +49,7 @@ def isolated_secrets() -> Iterator[None]:
     yield
     if "runner.redaction" in sys.modules:
         sys.modules["runner.redaction"].REGISTRY.clear()
+        sys.modules["runner.redaction"].IN_LOGS.clear()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -68,6 +68,7 @@ from runner.records.events.writing import Write, emit
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
 from runner.records.standard_checks import Derived
+from runner.redaction import IN_LOGS
 from runner.scenario.model import Expectation, Network
 from runner.scenario.standard_checks import bind, deadline_of
 
@@ -207,6 +208,8 @@ class LiveRun:
         """Journal an event and pass it to all subscribers."""
         now = self.clock.now() if t is None else t
         record = {"t": round(now, 6), "wall": self.clock.wall(now), "event": event, **fields}
+        if IN_LOGS and isinstance(fields.get("text"), str):
+            record["text"] = IN_LOGS.text(fields["text"])
         self.record.write(record)
         self.watch.feed(record)
         self._extension.feed(record)
@@ -628,7 +631,7 @@ class LiveRun:
         """
         if not self._ended:
             self._ended = True
-            self._end_reason, self._cause = (why, detail), cause
+            self._end_reason, self._cause = (why, IN_LOGS.text(detail)), cause
 
     def fail(self, why: str) -> None:
         """End with an error, so that a node's failed set-up or replacement is not blamed on the network."""

@@ -11,12 +11,14 @@ from base64 import b64encode
 
 from runner.redaction.redactor import MASK, Redactor
 
-__all__ = ["MASK", "REGISTRY", "Redactor", "redact", "register"]
+__all__ = ["IN_LOGS", "MASK", "REGISTRY", "Redactor", "redact", "redact_log", "register"]
 
 MIN_LENGTH = 4
 """Shorter credentials occur in ordinary text, where masking them would only reveal them."""
 
 REGISTRY = Redactor()
+IN_LOGS = Redactor()
+"""A deployment's secrets. They may hold hashes and peer IDs, so masking responses would change facts."""
 
 
 def register(secret: str) -> str:
@@ -35,3 +37,8 @@ def register(secret: str) -> str:
 def redact(text: str) -> str:
     """Return ``text`` with every registered credential replaced by ``***``."""
     return REGISTRY.text(text)
+
+
+def redact_log(text: str) -> str:
+    """Like ``redact``, and also mask a deployment's secrets."""
+    return IN_LOGS.text(REGISTRY.text(text))

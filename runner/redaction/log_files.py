@@ -8,7 +8,7 @@ from contextlib import suppress
 from itertools import accumulate
 from pathlib import Path
 
-from runner.redaction import REGISTRY
+from runner.redaction import IN_LOGS, REGISTRY, redact_log
 
 _BLOCK = 1 << 18
 
@@ -23,7 +23,7 @@ def redact_logs(folder: Path) -> dict[str, Shifts]:
     Return, for each rewritten log, how the byte offsets of its lines have shifted. A log that cannot be
     read or rewritten is deleted instead.
     """
-    if not REGISTRY:  # no credential is registered
+    if not (REGISTRY or IN_LOGS):
         return {}
     shifts = {}
     for path in sorted(folder.rglob("*")):
@@ -36,7 +36,7 @@ def redact_logs(folder: Path) -> dict[str, Shifts]:
 def _may_contain_credential(path: Path) -> bool:
     """Return whether a log contains a credential, or cannot be read to rule that out."""
     try:
-        return any(REGISTRY.text(block) != block for block in _blocks(path))
+        return any(redact_log(block) != block for block in _blocks(path))
     except OSError:
         return True
 
@@ -54,7 +54,7 @@ def _rewrite(path: Path) -> Shifts:
         with temporary.open("xb") as file:
             bytes_read = previous_shift = 0
             for block in _blocks(path):
-                redacted = REGISTRY.text(block).encode(errors="surrogateescape")
+                redacted = redact_log(block).encode(errors="surrogateescape")
                 original = block.encode(errors="surrogateescape")
                 old_ends = _line_ends(original, start=bytes_read)
                 new_ends = _line_ends(redacted, start=file.tell())

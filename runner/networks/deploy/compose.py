@@ -13,7 +13,7 @@ from typing import Any
 
 from faults.fault import NodeInfo
 from runner.networks.base import Meanwhile, Missing, NetworkError, Report
-from runner.networks.deploy import compose_inputs, compose_model, records
+from runner.networks.deploy import compose_inputs, compose_model, records, secret_values
 from runner.networks.deploy.backend import LABEL, Backend, Replacement
 from runner.networks.deploy.compose_driver import ComposeDriver
 from runner.networks.deploy.compose_model import Model
@@ -106,6 +106,7 @@ class ComposeBackend(Backend):
         if a node has already crashed.
         """
         self._model = model = self._render()
+        secret_values.register_compose(model, {**os.environ, **self.env})
         groups = self._groups(model)
         self._nodes = {node: container for nodes in groups.values() for node, container in nodes.items()}
         self._project = self._prepare_project(model, run)

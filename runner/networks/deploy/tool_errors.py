@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.networks.base import Missing
+from runner.networks.deploy import secret_values
 from runner.networks.deploy.tools import ToolResult
 from runner.redaction import MASK, redact
 
@@ -38,6 +39,7 @@ class ToolErrors:
 
     def hide_secrets(self, objects: Sequence[Json]) -> None:
         """Mask the contents of the Secrets among these objects, but no object's name or image."""
+        secret_values.register_kubernetes(objects)
         self.show(str((manifest.get("metadata") or {}).get("name")) for manifest in objects)
         self.show(container["image"] for container in _containers(list(objects)))
         for secret in (manifest for manifest in objects if manifest["kind"] == "Secret"):

@@ -11,7 +11,7 @@ from pathlib import Path
 from faults.agent.monitor.logs.container_logs import parse_timestamp, strip_escapes
 from runner.judge.state.occurrences import Event
 from runner.records.log_times import EXCERPT_SUFFIX, read_log_times
-from runner.redaction import MASK, REGISTRY
+from runner.redaction import IN_LOGS, MASK, REGISTRY
 from runner.reports.formatting import clean
 from runner.reports.html.log_clock import LogClock
 
@@ -105,7 +105,7 @@ def printable(line: str) -> str:
     """Redact and truncate a log line, and remove its control characters."""
     # Keep more than is shown, so that a secret across the cut is still recognized.
     line = clean(line[: 2 * MAX_LINE_CHARS]).rstrip()
-    text = REGISTRY.text(line, MAX_LINE_CHARS)
+    text = REGISTRY.text(IN_LOGS.text(line), MAX_LINE_CHARS)
     # The cheap search for a hint spares most ASCII lines the substitution.
     if not text.isascii() or _SECRET_HINT.search(text.lower()):
         text = _LABELLED_SECRET.sub(rf"\1{MASK}", text)

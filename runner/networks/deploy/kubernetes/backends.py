@@ -97,7 +97,10 @@ class NamespaceBackend(Backend):
         # A readiness probe may depend on set-up steps, or on nodes that the timeline starts. Those come
         # later, so if there are any, waiting for readiness here might never end.
         has_later_steps = bool(self.network.setup) or any(group.waits for group in self.network.groups)
-        rollout.wait_for_nodes(ready=not has_later_steps)
+        try:
+            rollout.wait_for_nodes(ready=not has_later_steps)
+        finally:
+            self._namespace.register_secrets()
         image_digests = self._pull(installed, rollout)
         self._driver.installation = Installation(self._namespace, installed, image_digests, run / "logs")
 
@@ -130,6 +133,7 @@ class NamespaceBackend(Backend):
 
     def collect_logs(self, logs: Path) -> None:
         """Store the output of all pods, and the namespace's events."""
+        self._namespace.register_secrets()
         with (logs / "deploy.log").open("a", encoding="utf-8") as file:
             file.writelines(f"{self.masked(event)}\n" for event in self._namespace.events())
         self._save_pod_logs(logs)

@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from runner.networks.base import Meanwhile, NetworkError, nothing
+from runner.networks.deploy import secret_values
 from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes import rbac
 from runner.networks.kubernetes.agent_pods import NAMESPACE
@@ -66,8 +67,14 @@ class Namespace:
     def copy_secret(self, name: str, source: str) -> None:
         """Copy a Secret from the namespace ``source``."""
         secret = self.cluster.get(SECRETS, name, source)
+        secret_values.register_kubernetes([secret])
         copy = {"metadata": {"name": name, "labels": {LABEL: self.name}}, "type": secret["type"]}
         self.cluster.create(SECRETS, {**copy, "data": secret.get("data", {})}, self.name)
+
+    def register_secrets(self) -> None:
+        """Have the current Secrets redacted from logs: hooks and operators create some."""
+        with suppress(NetworkError):  # only Helm deployments need the permission
+            secret_values.register_kubernetes(self.cluster.list(SECRETS, self.name)[0])
 
     def wait(self, pending: Callable[[], str], meanwhile: Meanwhile = nothing) -> None:
         """Poll until ``pending`` returns an empty string instead of a reason to keep waiting.
