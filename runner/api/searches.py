@@ -17,6 +17,7 @@ from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk
 from runner.campaigns.explore.operations import needing_exec
 from runner.campaigns.explore.report import gap_lines
 from runner.campaigns.explore.search import FOUND, Interrupted, Search, SearchError
+from runner.campaigns.explore.step_names import readable
 from runner.campaigns.explore.tally import SearchTally, read_tally
 from runner.campaigns.gate.gate_file import shared_network
 from runner.chaostoolkit.translation.yaml_writer import flow
@@ -225,10 +226,10 @@ def _finding_lines(finding: Counterexample, trials: str) -> list[str]:
     """Describe a schedule that violated an expectation. ``trials`` is a count such as "12 trials"."""
     lines = [
         f"VIOLATED by this schedule ({trials}):",
-        *(f"  - {flow(step)}" for step in finding.timeline),
+        *(f"  - {flow(step)}" for step in readable(finding.timeline)),
     ]
     failures = stored_failures(finding.run) if finding.run else []
-    lines += item_lines(failures, LOG_WIDTH) or [finding.reason]
+    lines += map(finding.readable, item_lines(failures, LOG_WIDTH) or [finding.reason])
     if finding.error_line and not failures:
         lines.append(f"log of {finding.error_line}")
     reruns = (
@@ -237,6 +238,8 @@ def _finding_lines(finding: Counterexample, trials: str) -> list[str]:
         else "not fully shrunk or rerun"
     )
     lines.append(f"the violation was {reruns}")
+    if finding.is_cut_short:
+        lines.append(f"time ran out; to finish this finding, repeat with --out {finding.file.parent}")
     if finding.duplicates:
         lines.append(f"{count(finding.duplicates, 'other schedule')} had the same symptom")
     if finding.hazards:

@@ -55,8 +55,8 @@ def explore(
         typer.Option(
             "--budget",
             metavar="N|DURATION",
-            help="Number of schedules to try, or a time limit. The last trial, shrinking and confirmation "
-            "may exceed it.",
+            help="Number of schedules to try, or a time limit. A time limit includes shrinking and reruns: "
+            "no trial starts after it.",
         ),
     ] = "40",
     faults: Annotated[

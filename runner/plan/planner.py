@@ -24,6 +24,7 @@ from runner.plan.model import NextDraw, OccurrenceIndex, Plan, PlanError, Planne
 from runner.plan.step_targets import StepTargets
 from runner.plan.validate import errors, size_limits, warnings
 from runner.scenario.model import Scenario, Spread, Step
+from runner.scenario.validation import RESOLVED, SEED_NAMES
 
 __all__ = ["PlanError", "activate", "activate_batch", "again", "finish", "make", "opens_at", "why_open"]
 
@@ -437,7 +438,7 @@ def _node_pool(
     observation_key = name if is_redrawn_repeat else step.name
     return Pool(
         nodes=plan.nodes,
-        rng=random.Random(f"{plan.seed}/{step.name}/{number}"),
+        rng=random.Random(f"{_seed_of(plan, step.name)}/{number}"),
         quorum=plan.scenario.network.quorum,
         facts=state.facts.get(observation_key, {}),
         graphs=state.graphs.get(observation_key),
@@ -549,7 +550,7 @@ def _timing(
         """Return the duration of a gradual onset or heal, and the units' order; None if it is sudden."""
         if spec is None:
             return None
-        rng = random.Random(f"{plan.seed}/{step.name}/{number}/{phase}")
+        rng = random.Random(f"{_seed_of(plan, step.name)}/{number}/{phase}")
         return spans.UnitSpread(
             times.seconds(spec.over, protocol_units), spans.order_units(unit_names, spec.order, rng)
         )
@@ -611,3 +612,7 @@ def _check_timing(step: Step, timing: spans.Timing) -> None:
         raise times.TimeError(
             f"the onset ({onset.over_s:g}s) must be shorter than the fault's duration ({duration_s:g}s)"
         )
+
+
+def _seed_of(plan: Plan, step: str) -> str:
+    return f"{plan.seed}/{plan.scenario.resolved.get(RESOLVED, {}).get(SEED_NAMES, {}).get(step, step)}"

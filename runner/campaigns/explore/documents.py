@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns.explore.checks import Timeline, availability_checks, with_checks
+from runner.campaigns.explore.step_names import readable, seed_names
 from runner.chaostoolkit.translation.yaml_writer import comment, items, lines
 from runner.networks.drivers import nodes_of
 from runner.plan.model import Plan, PlanError
@@ -17,7 +18,7 @@ from runner.plan.planner import make
 from runner.predicates.service.available import Available
 from runner.scenario import load
 from runner.scenario.model import Scenario
-from runner.scenario.validation import RESOLVED, STANDARD
+from runner.scenario.validation import RESOLVED, SEED_NAMES, STANDARD
 
 MISSING = "10%"
 """The gaps that a trial tolerates. Some faults silence a running node, as a stalled disk does."""
@@ -114,7 +115,7 @@ def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, 
     Any summary ``about`` becomes a comment at the top. The file has no absolute paths. It works in the
     search's ``folder``, or beside the original scenario.
     """
-    document = with_timeline(scenario, timeline)
+    document = {**with_timeline(scenario, timeline), "timeline": readable(timeline)}
     # The relative paths of the scenario and of its network start from these folders.
     scenario_base, network_base = Path(scenario.home).resolve(), Path(scenario.folder).resolve()
     source_metadata = document[RESOLVED]
@@ -126,6 +127,8 @@ def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, 
     }
     # "numbers" has the parameter values that keep their spelling, such as 1.10.
     document[RESOLVED] |= {k: source_metadata[k] for k in ("numbers", STANDARD) if k in source_metadata}
+    if names := seed_names(timeline):
+        document[RESOLVED][SEED_NAMES] = names
     regression_hint = (
         f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
     )

@@ -9,6 +9,7 @@ from typing import Any
 
 from runner.campaigns.explore.hazards import cuts_power
 from runner.campaigns.explore.search_space import Schedule
+from runner.campaigns.explore.step_names import readable_names, renamed
 from runner.campaigns.explore.symptoms import Symptom
 from runner.chaostoolkit.translation.yaml_writer import comment
 from runner.judge.early_result import is_proved
@@ -46,11 +47,18 @@ class Counterexample:
     needs_exec: bool = False
     scenario_text: str = ""
     schedule: Schedule = ()
+    is_cut_short: bool = False
+    """Whether time ran out before it was shrunk and its rate was known."""
+
+    @property
+    def is_unfinished(self) -> bool:
+        """Whether a continued search has more to do for it."""
+        return self.is_cut_short or not self.confirmation_runs
 
     @property
     def text(self) -> str:
         """The content of ``file``."""
-        heading = comment(f"Found by 'seatrial explore': {self.reason} ({self.status})")
+        heading = comment(f"Found by 'seatrial explore': {self.readable(self.reason)} ({self.status})")
         return "\n".join([*heading, self.scenario_text])
 
     @property
@@ -66,7 +74,12 @@ class Counterexample:
             if self.confirmation_runs
             else "not fully shrunk or confirmed"
         )
+        text += " when time ran out" if self.is_cut_short else ""
         return text + (f"; beyond the usual fault model: {', '.join(self.hazards)}" if self.hazards else "")
+
+    def readable(self, text: str) -> str:
+        """Return a text about its trial with the step names of ``file``."""
+        return renamed(text, readable_names(self.timeline))
 
     def order(self) -> tuple[bool, bool, float, int, float]:
         """Return a sort key that puts the worst finding first, and those that need not be bugs last."""

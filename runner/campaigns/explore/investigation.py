@@ -3,36 +3,37 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from itertools import islice, takewhile
 from pathlib import Path
 
-from runner.campaigns.explore.continuation import (
-    RESOLVED,
-    UNCHECKED,
-    can_rerun,
-    inputs_differ,
-    is_relaxed,
-    unused_file,
-)
 from runner.campaigns.explore.documents import chosen_limit, finding_text, plan_timeline, with_aged_volumes
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.hazards import hazards, twin_hazards
+from runner.campaigns.explore.orderings import victims_and_leaders
 from runner.campaigns.explore.search_space import Schedule, in_rounds, is_aged, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
-from runner.campaigns.explore.symptoms import RECOVERY, Symptom
+from runner.campaigns.explore.suspects import suspects, without_causes
+from runner.campaigns.explore.symptoms import Symptom
 from runner.campaigns.explore.trials import Trial, TrialRunner
 from runner.campaigns.explore.upstream_report import error_lines, upstream_report
 from runner.campaigns.gate.folder import TRIALS
 from runner.engine.clock import RunClock
 from runner.plan.model import Plan
 from runner.records.run_directory import RunDirectory
+from runner.records.seriousness import LIVENESS
 
 FOUND = "found.yaml"
 CONFIRMATION_RUNS = 3
+RATE_RUNS = 10
+"""The reruns of a finding that fails only sometimes."""
 MAX_SHRINKING_TRIALS = 20
+"""In one pass."""
+MAX_PASSES = 4
+SHORT = 4
+"""A schedule with so few steps gets no further pass."""
 MAX_INVESTIGATIONS = 10
 """The most findings that are shrunk in a row. Each shrinking trial might add another."""
 
@@ -45,6 +46,7 @@ class Case:
     trial: Trial | None = None
     is_earlier: bool = False
     """Whether an earlier search in the same folder found it."""
+    was_investigated: bool = False
 
 
 @dataclass(kw_only=True)
@@ -62,6 +64,11 @@ class Investigator(TrialRunner):
     _confirmations: dict[str, list[Trial]] = field(default_factory=dict)
     _allowance_s: float = math.inf
     """The time after which a finding is shrunk no further. Its reruns end after twice that time."""
+    _deadline_s: float = math.inf
+    """No trial starts after this time."""
+    _pass: int = 1
+    """The pass of shrinking, which is also how often each variant may have run."""
+    _was_cut_short: bool = False
     _began_s: float = 0.0
     _investigating_s: float = 0.0
     _trials_left: int = MAX_SHRINKING_TRIALS
@@ -81,14 +88,18 @@ class Investigator(TrialRunner):
         self, schedules: Iterator[Schedule | None], *, is_new: bool = False
     ) -> Generator[Trial, None, None]:
         """Run schedules, and record their symptoms. ``is_new``: they are no variants of a known failure."""
+        in_time = (schedule for _, schedule in zip(iter(self._is_in_time, False), schedules, strict=False))
         try:
-            with closing(self._run_schedules(schedules)) as trials:
+            with closing(self._run_schedules(in_time)) as trials:
                 for trial in trials:
                     self._record(trial, is_new=is_new)
                     yield trial
         finally:
             for trial in self._cancelled_failures():
                 self._record(trial, is_new=is_new)
+
+    def _is_in_time(self) -> bool:
+        return self._clock.now() < self._deadline_s
 
     def _record(self, trial: Trial, *, is_new: bool) -> None:
         """Open a case for each new symptom of a trial, and give the open cases any smaller schedule."""
@@ -166,50 +177,6 @@ class Investigator(TrialRunner):
         RunDirectory(self.folder).write(finding.file, finding.text)
         RunDirectory(self.folder).write(finding.report, upstream_report(finding))
 
-    # -- the findings of earlier searches
-
-    def _recheck(self, case: Case) -> str:
-        """Rerun an earlier finding. Return "" if it stands, or else the prefix for its archived files."""
-        finding = case.finding
-        if finding.limit and is_relaxed(finding.limit, self.scenario):
-            return RESOLVED
-        if not can_rerun(finding, self.space):
-            return UNCHECKED
-        reruns = self._tried.setdefault(self._key(finding.schedule), [])
-        while not self._count(reruns, finding.symptom) and len(reruns) < CONFIRMATION_RUNS:
-            list(self._trials(iter([finding.schedule])))
-        has_changed = finding.run and inputs_differ(finding.run, self.folder / TRIALS / reruns[-1].result.run)
-        if trial := next((one for one in reruns if self._shown(one, finding.symptom)), None):
-            if has_changed:  # the old rate is that of another program
-                while len(reruns) < CONFIRMATION_RUNS:
-                    list(self._trials(iter([finding.schedule])))
-                reproductions = self._count(reruns, finding.symptom)
-                finding = replace(finding, reproductions=reproductions, confirmation_runs=len(reruns))
-            shown = self._shown(trial, finding.symptom) or finding.symptom
-            current = self._finding(finding.schedule, trial, shown).succeeding(finding)
-            case.finding = replace(
-                current, reproductions=finding.reproductions, confirmation_runs=finding.confirmation_runs
-            )
-            case.trial = None if finding.reproductions or self._is_beyond_model(finding) else trial
-            return ""
-        if not has_changed:
-            return ""
-        # A rare failure is often absent from three runs.
-        is_refuted = finding.reproductions > 1 and all(trial.result.outcome == "held" for trial in reruns)
-        return RESOLVED if is_refuted else UNCHECKED
-
-    def _recheck_earlier(self) -> None:
-        """Rerun the earlier findings, and archive those that no longer stand."""
-        for case in list(self._cases):
-            self.note(f"rerunning an earlier finding: {case.finding.reason}")
-            if prefix := self._recheck(case):
-                self._cases.remove(case)
-                archived = replace(case.finding, file=unused_file(self.folder, prefix))
-                self._write(archived)
-                if prefix == RESOLVED:
-                    self.resolved.append(archived)
-            self._publish()
-
     # -- shrinking
 
     def _investigate(self, share: float = 1.0) -> list[Counterexample]:
@@ -219,12 +186,12 @@ class Investigator(TrialRunner):
         """
         investigated: list[Counterexample] = []
         while len(investigated) < MAX_INVESTIGATIONS and (cases := self._open_cases()):
-            if self._investigating_s > share * self._clock.now():
+            needed_s = sum(2 * self._allowance_s for case in cases if not case.was_investigated)
+            can_wait = self._deadline_s - self._clock.now() > needed_s
+            if can_wait and self._investigating_s > share * self._clock.now():
                 return investigated
             case = min(cases, key=lambda case: case.finding.symptom.rank)
-            self._began_s, self._trials_left = self._clock.now(), MAX_SHRINKING_TRIALS
-            self._close(case)
-            self._investigating_s += self._clock.now() - self._began_s
+            self._work_on(case)
             investigated.append(case.finding)
             self._publish()
         self._tried.clear()
@@ -232,6 +199,13 @@ class Investigator(TrialRunner):
         for case in self._cases:
             case.trial = None
         return investigated
+
+    def _work_on(self, case: Case) -> None:
+        self._began_s, self._was_cut_short = self._clock.now(), False
+        self._pass, self._trials_left = 1, MAX_SHRINKING_TRIALS
+        self._close(case)
+        case.was_investigated = True
+        self._investigating_s += self._clock.now() - self._began_s
 
     def _open_cases(self) -> list[Case]:
         return [case for case in self._cases if case.trial]
@@ -254,8 +228,8 @@ class Investigator(TrialRunner):
             case.finding
         )
         finding = replace(finding, reproductions=self._count(reruns, symptom), confirmation_runs=len(reruns))
-        case.finding, case.trial = finding, None
-        if not finding.reproductions:
+        case.finding, case.trial = replace(finding, is_cut_short=self._was_cut_short), None
+        if reruns and not finding.reproductions:
             self.note("the failure did not reproduce; continuing the search")
         # Without the faults that shrinking removed, it may be a known finding.
         for other in self._cases:
@@ -275,10 +249,10 @@ class Investigator(TrialRunner):
 
     def _retry_without_hazards(self, failure: Trial, symptom: Symptom) -> None:
         """Rerun a failure without the steps that a system need not survive. That may narrow its case."""
-        suspects = failure.executed_schedule
+        ran = failure.executed_schedule
         if symptom.group and failure.result.ended in ("violated", "abort"):  # the earlier rounds had passed
-            suspects = rounds_of(suspects)[-1]
-        if steps := tuple(step for step in suspects if not hazards([self.space.written(step)])):
+            ran = rounds_of(ran)[-1]
+        if steps := tuple(step for step in ran if not hazards([self.space.written(step)])):
             self._first_failure([in_rounds(rounds_of(steps))], symptom)
 
     def _shrink_and_confirm(self, failure: Trial, symptom: Symptom) -> tuple[Schedule, list[Trial]]:
@@ -289,62 +263,106 @@ class Investigator(TrialRunner):
         """
         original = failure.executed_schedule
         if len(rounds_of(failure.schedule)) == 1 and self._key(failure.schedule) in self._confirmations:
-            return failure.schedule, self._confirm(failure.schedule)  # it was shrunk for another symptom
-        failing = [original]
+            return failure.schedule, self._measure(failure.schedule, symptom)  # shrunk for another symptom
+        failing = [original, *self._shrink(failure, symptom)]
+        smallest = failing[-1]
+        reproductions = self._count(self._confirm(smallest, symptom), symptom)
+        unsimplified = next(schedule for schedule in failing if len(schedule) == len(smallest))
+        fallback = unsimplified if reproductions == 1 else smallest
+        if not reproductions and not self._count(self._measure(smallest, symptom), symptom):
+            fallback = original
+        if self._key(fallback) != self._key(smallest) and self._has_time(2):
+            self.note("the shrunk schedule rarely fails; retrying an earlier version of it")
+            if self._count(self._confirm(fallback, symptom), symptom) > reproductions:
+                smallest = fallback
+        return smallest, self._measure(smallest, symptom)
+
+    def _shrink(self, failure: Trial, symptom: Symptom) -> list[Schedule]:
+        """Return ever smaller schedules that showed a symptom.
+
+        A variant may hold by chance, so a long schedule that damages data gets further passes.
+        """
+        failing: list[Schedule] = []
 
         def breaks(schedules: Sequence[Schedule]) -> Schedule | None:
             if schedule := self._first_failure(schedules, symptom):
                 failing.append(schedule)
             return schedule
 
-        suspect = breaks(self._suspects(failure, symptom))
-        smallest = shrink_schedule(suspect or original, breaks, self.parallel, each_choice=False)
-        reproductions = self._count(self._confirm(smallest), symptom)
-        unsimplified = next(schedule for schedule in failing if len(schedule) == len(smallest))
-        fallback = {0: original, 1: unsimplified}.get(reproductions, smallest)
-        if self._key(fallback) != self._key(smallest) and self._has_time(2):
-            self.note("the shrunk schedule rarely fails; retrying an earlier version of it")
-            if self._count(self._confirm(fallback), symptom) > reproductions:
-                smallest = fallback
-        return smallest, self._confirm(smallest)
+        smallest, likeliest = failure.executed_schedule, self._suspects(failure, symptom)
+        for number in range(1, MAX_PASSES + 1):
+            self._pass, self._trials_left = number, MAX_SHRINKING_TRIALS
+            smallest = breaks([s for s in likeliest if not failing or len(s) < len(smallest)]) or smallest
+            smallest = shrink_schedule(smallest, breaks, self.parallel, each_choice=False)
+            is_hopeless = not failing and number > 1 and self._deadline_s == math.inf
+            if len(smallest) <= SHORT or symptom.rank >= LIVENESS or is_hopeless or not self._has_time(1):
+                break
+        if self._confirm(smallest, symptom) != self._confirmations[self._key(smallest)]:
+            self._trials_left = MAX_SHRINKING_TRIALS
+            breaks(self._without_other_findings([self._key(smallest)], symptom))
+        return failing
 
     def _suspects(self, failure: Trial, symptom: Symptom) -> list[Schedule]:
-        """Return the variants of the round that probably caused a symptom."""
-        original = failure.executed_schedule
-        name = ""  # a failed recovery belongs to the last round
-        if symptom.rank < RECOVERY:
-            name = failure.suspect if symptom.at_s is None else failure.fault_before(symptom.at_s)
-        name = name.partition(".")[0]  # an occurrence of a repeated step is named STEP.NUMBER
-        rounds = rounds_of(original)
-        index = next((n for n, r in enumerate(rounds) if name in map(self.space.name, r)), len(rounds) - 1)
-        alone, with_earlier = in_rounds([rounds[index]]), in_rounds(rounds[: index + 1])
-        # A fresh network may elect another leader, so first target the leader by role instead of by name.
-        variants = (self.space.aimed_at_leader(alone), alone, with_earlier)
-        return [variant for variant in variants if variant != original]
+        _, leaders = victims_and_leaders(self.scenario, self.space, self._journal(failure), failure.faults)
+        return suspects(self.space, failure, symptom, leaders)
 
     def _has_time(self, allowances: int) -> bool:
-        return self._clock.now() < self._began_s + allowances * self._allowance_s
+        """Return whether to go on shrinking (one allowance) or rerunning (two), and remember if not."""
+        reserved = 1 / 3 if allowances == 1 else 0
+        allowed_s = min(allowances * self._allowance_s, (1 - reserved) * (self._deadline_s - self._began_s))
+        has_time = self._clock.now() < self._began_s + allowed_s
+        self._was_cut_short |= not has_time
+        return has_time
 
-    def _confirm(self, schedule: Schedule) -> list[Trial]:
-        """Return the reruns of a schedule, which run only once for all its symptoms."""
-        key = self._key(schedule)
-        if key not in self._confirmations:
-            reruns = (schedule for n in range(CONFIRMATION_RUNS) if not n or self._has_time(2))
-            self._confirmations[key] = list(self._trials(reruns))
-        return self._confirmations[key]
+    def _could_show(self, trial: Trial, symptom: Symptom) -> bool:
+        return trial.is_complete or bool(self._shown(trial, symptom))
+
+    def _confirm(self, schedule: Schedule, symptom: Symptom, runs: int = CONFIRMATION_RUNS) -> list[Trial]:
+        """Return the reruns of a schedule that could show a symptom. All its symptoms share them."""
+        reruns = self._confirmations.setdefault(self._key(schedule), [])
+        while True:
+            counted = [trial for trial in reruns if self._could_show(trial, symptom)]
+            needed = range(len(reruns), min(len(reruns) + runs - len(counted), 2 * runs))
+            more = (
+                list(self._trials(schedule for n in needed if self._has_time(2) or not n)) if needed else []
+            )
+            if not more:
+                self._was_cut_short |= bool(needed)
+                return counted
+            reruns += more
+
+    def _measure(self, schedule: Schedule, symptom: Symptom) -> list[Trial]:
+        """Return enough reruns to tell a rate. A liveness failure that never recurs gets only the first."""
+        reruns = self._confirm(schedule, symptom)
+        shown = self._count(reruns, symptom)
+        is_intermittent = shown < len(reruns) and (shown or symptom.rank < LIVENESS)
+        return self._confirm(schedule, symptom, RATE_RUNS) if is_intermittent else reruns
 
     def _first_failure(self, schedules: Sequence[Schedule], symptom: Symptom) -> Schedule | None:
-        """Run schedules until one shows the symptom, and return its executed part. None runs twice."""
+        """Run schedules until one shows the symptom, and return its executed part.
+
+        Those that another finding cuts short run again without its causes.
+        """
         by_key = {self._key(schedule): schedule for schedule in schedules}
         for key in by_key:
             for trial in self._tried.get(key, ()):
                 if self._shown(trial, symptom):
                     return trial.executed_schedule
-        untried = (s for key, s in by_key.items() if key not in self._tried and self._plan(s)[0])
-        affordable = takewhile(lambda _: self._has_time(1), islice(untried, max(0, self._trials_left)))
+        due = (
+            s for key, s in by_key.items() if len(self._tried.get(key, ())) < self._pass and self._plan(s)[0]
+        )
+        affordable = takewhile(lambda _: self._has_time(1), islice(due, max(0, self._trials_left)))
         with closing(self._trials(affordable)) as trials:
             for trial in trials:
                 self._trials_left -= 1
                 if self._shown(trial, symptom):
                     return trial.executed_schedule
-        return None
+        cleared = self._without_other_findings(by_key, symptom)
+        return self._first_failure(cleared, symptom) if cleared else None
+
+    def _without_other_findings(self, keys: Iterable[str], symptom: Symptom) -> list[Schedule]:
+        """Return the schedules that another symptom has cut short, without its causes."""
+        trials = (one for key in keys for one in self._tried.get(key, ()) if self._key(one.schedule) == key)
+        cut_short = (one for one in trials if one.failed and not self._could_show(one, symptom))
+        pairs = ((one, without_causes(self.space, one, self._symptoms(one))) for one in cut_short)
+        return [cleared for trial, cleared in pairs if 0 < len(cleared) < len(trial.schedule)]

@@ -47,15 +47,12 @@ def planned_orderings(space: SearchSpace, schedule: Schedule) -> list[str]:
     return _orderings([_labels(space.kind(step), [role(step)]) for step in schedule])
 
 
-def verified_orderings(
-    scenario: Scenario, space: SearchSpace, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]
-) -> list[str]:
-    """Return the orderings of a trial's verified faults, by the roles that their victims really had.
-
-    A leader that was also the previous victim has both roles. ``rounds`` has the faults of each schedule.
-    """
-    starts = {fault.name: fault.intervals[0].started_s or 0.0 for faults in rounds for fault in faults}
-    victims = {fault.name: set(fault.targets) for faults in rounds for fault in faults}
+def victims_and_leaders(
+    scenario: Scenario, space: SearchSpace, events: Iterable[Event], faults: Sequence[FaultVerdict]
+) -> tuple[dict[str, set[str]], dict[str, set[str]]]:
+    """Return the nodes that each fault hit, and those that claimed to lead when it began."""
+    starts = {fault.name: fault.intervals[0].started_s or 0.0 for fault in faults}
+    victims = {fault.name: set(fault.targets) for fault in faults}
     leaders: dict[str, set[str]] = {}
     judge = LiveJudge(replace(scenario, expect=()))
     for event in events:
@@ -68,11 +65,22 @@ def verified_orderings(
         if event["event"] == "sample" and (snapshot := judge.history.snapshot):
             zero, current = judge.history.zero, claimed_leaders(snapshot, judge.history.roster)
             leaders |= {name: current for name, s in starts.items() if zero is None or snapshot.t < zero + s}
+    return victims, leaders
+
+
+def verified_orderings(
+    scenario: Scenario, space: SearchSpace, events: Iterable[Event], rounds: Sequence[Sequence[FaultVerdict]]
+) -> list[str]:
+    """Return the orderings of a trial's verified faults, by the roles that their victims really had.
+
+    A leader that was also the previous victim has both roles. ``rounds`` has the faults of each schedule.
+    """
+    victims, leaders = victims_and_leaders(scenario, space, events, [f for faults in rounds for f in faults])
     orderings: list[str] = []
     for faults in rounds:
         sequence: list[list[str]] = []
         previous: set[str] = set()
-        for fault in sorted(faults, key=lambda fault: starts[fault.name]):
+        for fault in sorted(faults, key=lambda fault: fault.intervals[0].started_s or 0.0):
             hit = victims[fault.name]
             roles = [PREVIOUS] if hit and hit <= previous else []
             if hit & leaders.get(fault.name, set()):

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import asdict, dataclass, field, replace
 from itertools import chain
-from math import ceil
+from math import ceil, inf
 from typing import Any
 
 from runner.campaigns.explore.continuation import (
@@ -27,11 +27,12 @@ from runner.campaigns.explore.hazards import (
     power_loss_defaults,
 )
 from runner.campaigns.explore.inputs import outage_s, with_waits
-from runner.campaigns.explore.investigation import CONFIRMATION_RUNS, FOUND, Case, Investigator
+from runner.campaigns.explore.investigation import CONFIRMATION_RUNS, FOUND, Case
 from runner.campaigns.explore.laggards import first_laggard
 from runner.campaigns.explore.orderings import CLASSES, possible_orderings, verified_orderings
 from runner.campaigns.explore.pace import MAX_SCALE, Pace, measure
 from runner.campaigns.explore.progress_timer import repeating
+from runner.campaigns.explore.rechecks import Rechecker
 from runner.campaigns.explore.schedule_queue import (
     HAZARDS_FROM,
     MAX_GENERATION_ATTEMPTS,
@@ -67,7 +68,7 @@ SIMULATION_BUDGET_S = 180.0
 
 
 @dataclass
-class Search(Investigator):
+class Search(Rechecker):
     """One search. Each trial runs up to ``per_network`` schedules; ``keep_going`` spends the whole budget."""
 
     per_network: int = 1
@@ -123,7 +124,7 @@ class Search(Investigator):
             )
         budget = Budget(most, within_s, self._clock.now)
         queue = ScheduleQueue(self.scenario, self.space, self.seed, budget, self.pace)
-        shrinking_share = 1.0
+        shrinking_share, self._deadline_s = 1.0, inf if within_s is None else within_s
         if self.keep_going and within_s:
             self._allowance_s = max(MIN_SHRINKING_S, SHRINKING_SHARE * within_s)
             shrinking_share = ALL_SHRINKING_SHARE
@@ -146,6 +147,8 @@ class Search(Investigator):
                     break
             self._allowance_s /= max(1, len(self._open_cases()))
             self._investigate()
+        if self._reruns and not self._is_in_time():
+            self.unresolved.append("time ran out before a possible loss of writes was rerun; raise --budget")
         self._save()
         return next(iter(self.findings), None)
 

@@ -209,11 +209,11 @@ class SearchSpace:
         nodes_report_leader = self.election_s is not None
         if not nodes_report_leader or first.role:
             return schedule
-        if len(first.victims) != 1 or not self._selects_freely(first):
+        if len(first.victims) != 1 or not self.selects_freely(first):
             return schedule
 
         def aimed(step: GeneratedStep) -> GeneratedStep:
-            if step.victims == first.victims and self._selects_freely(step):
+            if step.victims == first.victims and self.selects_freely(step):
                 # Later steps share the first step's target, even if the leader changes. 0 refers to no step.
                 return replace(step, role="leader", same_as=0 if step is first else first.tag)
             return step
@@ -226,7 +226,7 @@ class SearchSpace:
         An example is ``{"of": "kill-17"}``, in which a step's name stands for its targets. The result is
         empty unless the step picks its targets at random, or is a partition with a known smallest side.
         """
-        if self._selects_freely(step):
+        if self.selects_freely(step):
             has_one_target = step.role or self.picks_any_node(step)
             return {"of": self.name(step)} if has_one_target else {"of": self.name(step), "pick": 1}
         # The victim of a partition is a node on its smallest side.
@@ -235,9 +235,9 @@ class SearchSpace:
 
     def picks_any_node(self, step: GeneratedStep) -> bool:
         """Return whether a step targets exactly one node, chosen at random from all nodes."""
-        return self._selects_freely(step) and self.written(step)[self.kind(step)]["pick"] == 1
+        return self.selects_freely(step) and self.written(step)[self.kind(step)]["pick"] == 1
 
-    def _selects_freely(self, step: GeneratedStep) -> bool:
+    def selects_freely(self, step: GeneratedStep) -> bool:
         """Return whether a step picks its targets at random, with no node filter and no ``when``."""
         fields = self.written(step)
         fault = fields[self.kind(step)]

@@ -9,7 +9,14 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from runner.campaigns.explore.search_space import GeneratedStep, Schedule, from_start, in_rounds, rounds_of
+from runner.campaigns.explore.search_space import (
+    GeneratedStep,
+    Schedule,
+    from_start,
+    in_rounds,
+    is_aged,
+    rounds_of,
+)
 
 MAX_SHRUNK_ROUNDS = 3
 CHUNK = 4
@@ -39,6 +46,8 @@ def shrink_schedule(
             chunks = [schedule[max(0, end - size) : end] for end in range(len(schedule), 0, -size)]
             removals = [partial(_without, removed=chunk) for chunk in chunks]
             schedule = _keep_failing_edits(removals, schedule, breaks, jobs)
+    if is_aged(schedule):
+        schedule = breaks([tuple(replace(step, aged=False) for step in schedule)]) or schedule
     if len(rounds_of(schedule)) > 1:
         return schedule
     # Option 0 of each choice is the simplest.

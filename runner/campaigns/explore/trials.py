@@ -72,6 +72,15 @@ class Trial:
         return self.result.outcome == "violated"
 
     @property
+    def is_complete(self) -> bool:
+        """Whether it ran and judged everything, so that the absence of a symptom means something."""
+        if self.result.outcome == "held":
+            return True
+        results = {e.verdict for e in self.verdict.expectations} if self.verdict else set()
+        is_judged = self.failed or (results == {"held"} and not self.result.starved)
+        return is_judged and self.result.ended in ("", *COMPLETED)
+
+    @property
     def faults(self) -> list[FaultVerdict]:
         """The faults that were injected."""
         return _started_faults(self.verdict)
@@ -311,6 +320,14 @@ class TrialRunner:
                 verdict = stored_verdict(self.folder / TRIALS / result.run)
                 executed = self._executed_steps(schedule, _started_faults(verdict), is_conclusive=True)
                 yield Trial(schedule, executed, result, verdict)
+
+    def _stored_trial(self, schedule: Schedule, run: Path | None) -> Trial | None:
+        """Return a trial of an earlier search, if its folder still exists."""
+        verdict = stored_verdict(run) if run else None
+        results = self._pool.history.results if verdict else ()
+        return next(
+            (Trial(schedule, schedule, r, verdict) for r in results if run and r.run == run.name), None
+        )
 
     def _journal(self, trial: Trial) -> Iterator[Event]:
         """Yield a trial's events. Its result already reports a damaged journal."""

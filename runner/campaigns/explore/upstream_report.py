@@ -123,7 +123,7 @@ def upstream_report(finding: Counterexample) -> str:
     failures = stored_failures(finding.run) if finding.run else []
     parts = [
         f"# {finding.symptom.title} (faults: {kinds})",
-        markdown_block(failures) if failures else fenced(finding.reason),
+        finding.readable(markdown_block(failures) if failures else fenced(finding.reason)),
         f"The failure was {finding.status}." + (f" Note: {finding.limit}." if finding.limit else ""),
     ]
     if finding.file.name.startswith(RESOLVED):

@@ -32,6 +32,7 @@ from runner.campaigns.explore.search_space import (
     upgrades,
 )
 from runner.campaigns.explore.shrink import shrink_schedule
+from runner.campaigns.explore.suspects import by_role
 from runner.campaigns.explore.symptoms import symptoms_of
 from runner.campaigns.explore.tally import survived_most_faults
 from runner.campaigns.explore.trials import Trial
@@ -231,11 +232,11 @@ def test_existing_network_is_reset_between_trials(tmp_path, monkeypatch):
     one, log = search(tmp_path), tmp_path / "log"
     quick(one, monkeypatch, log)
     one.reset = Reset(("sh", "-c", f"echo reset >> {log}"))
-    assert not any(trial.failed for trial in one._confirm(one.space.generate(random.Random(1))))
+    assert not any(trial.failed for trial in one._trials([one.space.generate(random.Random(1))] * 3))
     assert log.read_text().split() == ["trial", "reset", "trial", "reset", "trial"]
     one.reset = Reset(("sh", "-c", "echo no disk >&2; exit 3"))
     with pytest.raises(SearchError, match=r"could not be reset.*ended with status 3"):
-        one._confirm(one.space.generate(random.Random(2)))
+        list(one._trials([one.space.generate(random.Random(2))] * 3))
 
 
 def test_finding_is_written_as_a_valid_scenario(tmp_path):
@@ -425,6 +426,8 @@ def test_failing_schedule_can_be_retargeted_from_a_named_node_to_the_leader():
         {"of": "kill-1"},
     ]
     assert replace(space, election_s=None).aimed_at_leader(steps) == steps
+    roles = by_role(space, steps, {"kill-1": {"n1"}, "kill-2": {"n1"}})
+    assert [(step.role, step.same_as) for step in roles] == [("follower", 0), ("leader", 0), ("follower", 1)]
 
 
 @pytest.mark.parametrize(

@@ -102,8 +102,8 @@ def test_rare_failures_leave_most_of_a_time_budget_to_new_schedules(tmp_path):
     search._close, close.is_running = close, False
     search.run(most=None, within_s=3600)
     assert search.coverage.schedules >= 33
-    assert [finding.confirmation_runs > 0 for finding in search.findings] == [True, True]
-    assert search.trials <= 60 + 15
+    assert [case.was_investigated for case in search._cases] == [True, True]
+    assert search.trials == 60
 
 
 def test_the_schedules_before_an_early_violation_run_again_to_read_their_writes_back(tmp_path):

@@ -1,0 +1,89 @@
+"""Finishes or reruns the findings of the earlier searches in a folder."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from runner.campaigns.explore.continuation import (
+    RESOLVED,
+    UNCHECKED,
+    can_rerun,
+    inputs_differ,
+    is_relaxed,
+    unused_file,
+)
+from runner.campaigns.explore.findings import Counterexample
+from runner.campaigns.explore.investigation import CONFIRMATION_RUNS, Case, Investigator
+from runner.campaigns.explore.trials import Trial
+from runner.campaigns.gate.folder import TRIALS
+
+
+class Rechecker(Investigator):
+    """An investigator whose cases may come from an earlier search, which may have tested another program."""
+
+    def _recheck(self, case: Case) -> str:
+        """Rerun an earlier finding. Return "" if it stands, or else the prefix for its archived files."""
+        finding = case.finding
+        if finding.limit and is_relaxed(finding.limit, self.scenario):
+            return RESOLVED
+        if not can_rerun(finding, self.space):
+            return UNCHECKED
+        if finding.is_unfinished and not self._is_beyond_model(finding) and self._is_in_time():
+            stored = self._stored_trial(finding.schedule, finding.run)
+            if stored and self._shown(stored, finding.symptom):
+                return self._take_up(case, stored)
+        reruns = self._tried.setdefault(self._key(finding.schedule), [])
+        while not self._count(reruns, finding.symptom) and len(reruns) < CONFIRMATION_RUNS:
+            if not list(self._trials(iter([finding.schedule]))):
+                return UNCHECKED if reruns and self._has_changed(finding, reruns[-1]) else ""
+        has_changed = self._has_changed(finding, reruns[-1])
+        if trial := next((one for one in reruns if self._shown(one, finding.symptom)), None):
+            if has_changed:  # the old rate is that of another program
+                while len(reruns) < CONFIRMATION_RUNS and self._is_in_time():
+                    list(self._trials(iter([finding.schedule])))
+                reproductions = self._count(reruns, finding.symptom)
+                finding = replace(finding, reproductions=reproductions, confirmation_runs=len(reruns))
+            shown = self._shown(trial, finding.symptom) or finding.symptom
+            current = self._finding(finding.schedule, trial, shown).succeeding(finding)
+            case.finding = replace(
+                current, reproductions=finding.reproductions, confirmation_runs=finding.confirmation_runs
+            )
+            case.trial = None if finding.reproductions or self._is_beyond_model(finding) else trial
+            return ""
+        if not has_changed:
+            return ""
+        # A rare failure is often absent from three runs.
+        is_frequent = finding.reproductions > max(1, finding.confirmation_runs / 2)
+        is_refuted = is_frequent and all(trial.result.outcome == "held" for trial in reruns)
+        return RESOLVED if is_refuted else UNCHECKED
+
+    def _has_changed(self, finding: Counterexample, rerun: Trial) -> bool:
+        return bool(finding.run and inputs_differ(finding.run, self.folder / TRIALS / rerun.result.run))
+
+    def _take_up(self, case: Case, stored: Trial) -> str:
+        """Go on with an unfinished finding from its stored trial. Return the same as ``_recheck``."""
+        earlier, case.trial = case.finding, stored
+        self._tried.setdefault(self._key(earlier.schedule), []).insert(0, stored)
+        self._work_on(case)
+        reruns = [one for trials in self._tried.values() for one in trials]
+        if self._has_changed(earlier, max(reruns, key=lambda one: one.result.trial.number)):
+            return UNCHECKED if case.finding.run == earlier.run and case in self._cases else ""
+        if case.finding.timeline == earlier.timeline:
+            case.finding = replace(
+                case.finding,
+                reproductions=case.finding.reproductions + earlier.reproductions,
+                confirmation_runs=case.finding.confirmation_runs + earlier.confirmation_runs,
+            )
+        return ""
+
+    def _recheck_earlier(self) -> None:
+        """Rerun the earlier findings, unfinished ones first, and archive those that no longer stand."""
+        for case in sorted(self._cases, key=lambda c: (not c.finding.is_unfinished, c.finding.order())):
+            self.note(f"rerunning an earlier finding: {case.finding.reason}")
+            if prefix := self._recheck(case):
+                self._cases.remove(case)
+                archived = replace(case.finding, file=unused_file(self.folder, prefix))
+                self._write(archived)
+                if prefix == RESOLVED:
+                    self.resolved.append(archived)
+            self._publish()
