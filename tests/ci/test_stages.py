@@ -34,7 +34,7 @@ STUBS = """
 set_up() { :; }
 run_tests() { echo "$4" >>"$RAN"; [ "$4" != "$BROKEN" ]; }
 """
-OTHERS = {"run", "matrix", "claims", "newest-python", *FULL} - {"agent", "docker"}
+OTHERS = {"run", "matrix", "edges", "claims", "newest-python", *FULL} - {"agent", "docker"}
 
 
 class Repository:

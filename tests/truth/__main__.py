@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import gc
 import json
 import re
 import sys
@@ -12,7 +13,7 @@ from contextlib import nullcontext
 from multiprocessing import Pool
 
 from tests.truth.edges import properties as edges
-from tests.truth.edges.scripts import random_script
+from tests.truth.edges.generator import random_script
 from tests.truth.matrix.cells import matrix
 from tests.truth.matrix.pairs import equivalent_pairs, gap_pairs
 from tests.truth.matrix.results import by_world, failures, simulate_world
@@ -24,7 +25,7 @@ from tests.truth.reference.windows import timeline
 from tests.truth.tally import Tally, edge_seeds, plant_seeds, run_seeds
 from tests.truth.timeline import time_of
 
-BATCH = 250
+BATCH, EDGES_BATCH = 250, 100
 FAILURES_SHOWN = 20
 STARTED = time.monotonic()
 
@@ -60,11 +61,12 @@ def main(argv: list[str] | None = None) -> int:
     if args.replay_edges is not None:
         return _replay_edges(args.replay_edges, journal=args.journal)
     runs, tally = args.runs or (0 if args.planted or args.edges else 1000), Tally()
+    gc.freeze()
     with Pool(args.jobs) if args.jobs > 1 else nullcontext() as pool:
         each = pool.imap if pool else map
         for batch in each(run_seeds, _batches(args.first_seed, runs, BATCH)):
             _add(tally, batch, f"{tally.runs + batch.runs} of {runs} runs")
-        for batch in each(edge_seeds, _batches(args.first_seed, args.edges, BATCH)):
+        for batch in each(edge_seeds, _batches(args.first_seed, args.edges, EDGES_BATCH)):
             _add(tally, batch, f"{tally.runs + batch.runs} of {runs + args.edges} runs")
         # A seed gives at most PER_SEED defects, so the number of batches is only an upper limit.
         for batch in each(plant_seeds, _batches(args.first_seed, args.planted, BATCH // PER_SEED)):
@@ -118,6 +120,10 @@ def _report(tally: Tally) -> str:
     lines = [str(failure) for failure in tally.failures[:FAILURES_SHOWN]]
     lines.append(f"{summary['runs']} runs, {summary['expectations']} expectations")
     lines += _counts(summary["outcomes"])
+    if healthy := summary["outcomes"].get("healthy"):
+        lines.append(
+            f"unknown results in healthy runs: {healthy.get('unknown', 0) / sum(healthy.values()):.1%}"
+        )
     lines.append(
         f"{summary['defects']} planted defects, {summary['defects_in_recorded_runs']} in recorded runs"
     )

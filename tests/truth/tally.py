@@ -6,11 +6,10 @@ import traceback
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
-from math import inf
 from typing import Any
 
 from tests.truth.edges import properties as edges
-from tests.truth.edges.scripts import random_script
+from tests.truth.edges.generator import random_script
 from tests.truth.planted.trials import is_recorded, trials_of
 from tests.truth.properties import ERROR, FALSE_HELD, PROPERTIES, broken_properties, is_error, simulate
 from tests.truth.reference.logic import NAMES
@@ -122,6 +121,6 @@ def edge_seeds(seeds: Iterable[int]) -> Tally:
         except Exception:
             tally.failures.append(Failure(seed, ERROR, traceback.format_exc(limit=-3), "--replay-edges"))
             continue
-        names = {True: "healthy" if run.script.at == inf else "true", False: "false", None: "borderline"}
+        names = {True: "healthy" if run.script.is_healthy else "true", False: "false", None: "borderline"}
         tally.outcomes.update((names[run.truth(one)], one.verdict) for one in run.verdict.expectations)
     return tally

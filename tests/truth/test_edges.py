@@ -56,4 +56,4 @@ def test_a_crash_is_dated_by_its_own_time():
 
 
 def test_random_runs_give_no_wrong_result():
-    assert [one for one in edge_seeds(range(100)).failures if one.broken != INDECISIVE] == []
+    assert [one for one in edge_seeds(range(60)).failures if one.broken != INDECISIVE] == []

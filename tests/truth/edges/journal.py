@@ -19,11 +19,12 @@ from runner.networks.agents.routing import SampleMerger
 from runner.plan.changes import changes
 from runner.plan.model import Plan
 from runner.scenario.model import Scenario
-from tests.truth.edges.monitor import ROUND_S, Monitors
+from tests.truth.edges.monitor import Monitors
 from tests.truth.edges.scenarios import LINE
-from tests.truth.edges.scripts import BEGIN, LASTING, NODES, Script
-from tests.truth.edges.world import BLOCK_S, SUPERVISOR_S, Store
-from tests.truth.faults import Event, event
+from tests.truth.edges.scripts import BEGIN, LASTING, NODES, ROUND_S, Script
+from tests.truth.edges.store import Store
+from tests.truth.edges.world import SUPERVISOR_S, connections
+from tests.truth.faults import DELAY_S, Event, event
 from tests.truth.scenarios import driver_of
 from tests.truth.workload import send_workload
 
@@ -39,7 +40,8 @@ class Recorder:
         self._script, self._scenario, self._plan = script, scenario, plan
         self._hosts = {"near": NODES[:2], "far": NODES[2:]} if script.lag_s else {"near": NODES}
         self._host_of = {node: host for host, nodes in self._hosts.items() for node in nodes}
-        self.monitors = Monitors(script)
+        self.store = Store(script)
+        self.monitors = Monitors(script, self.store)
 
     def journal(self) -> list[Event]:
         script, over = self._script, self._script.over
@@ -47,23 +49,25 @@ class Recorder:
         watched = {"watches_processes": True, "log_patterns": list(patterns(self._scenario))}
         events = [
             event(0, "run", **journal_entries.header(self._plan, nodes, "edges"), **watched),
-            self._at(0, "steady", zero=script.zero, learnt={"hold_s": 3.0, "interval_s": BLOCK_S}),
+            self._at(0, "steady", zero=script.zero, learnt={"hold_s": 3.0, "interval_s": script.block_s}),
             *self._steps(),
             *self._processes(),
             *self._lines(),
+            *self._link_checks(),
         ]
         if script.stall[0] < inf:
             since, until = (script.zero + t for t in script.stall)
             span = {"from": since, "to": until}
             events.append(event(until, "host_stall", **span, lost_s=until - since, cause="suspended"))
         if self._scenario.workload:
-            events += send_workload(self._scenario, Store(script), script.zero, script.zero + over)
+            events += send_workload(self._scenario, self.store, script.zero, script.zero + over)
         return [
             *self._with_samples(events),
             self._at(over + 0.1, "heal", why="plan"),
             self._at(over + 0.2, "watched", nodes=NODES, missing={}),
             self._at(over + 0.25, "log_read", nodes=dict.fromkeys(NODES, 1000), behind={}),
-            self._at(over + 0.25, "healed", left=[]),
+            *self._final_stop(over + 0.25),
+            self._at(over + 0.3, "healed", left=[]),
             self._at(over + 0.3, "end", why="plan", detail="", kept=False, over=script.zero + over + 0.2),
         ]
 
@@ -97,6 +101,9 @@ class Recorder:
                     post(sample["at"] + sample["took_s"], host, sample)
             elif message["event"] == "sample":
                 for merged in merger.take(host, message):
+                    if script.is_standard or script.topic == "isolation":
+                        pairs = connections(script, merged["at"] - script.zero)
+                        merged["sockets"] = {"edges": [[a, b, 10, 1] for a, b in pairs]}
                     fields = observation.convert_sample(merged, merged["at"], self.monitors, None, {})
                     yield event(merged["at"], "sample", **fields)
                     observation.update_queries(driver, swept=False)
@@ -126,11 +133,15 @@ class Recorder:
     def _processes(self) -> Iterator[Event]:
         script, at = self._script, self._at
         for node in NODES:
-            yield event(0.1, "started", node=node, pid=7, why="first")
+            if (script.step, node) != ("join", "n3"):
+                yield event(0.1, "started", node=node, pid=7, why="first")
         for node, (paused, resumed) in script.pauses.items():
             yield at(paused + 0.005, "paused", node=node, pids=[7], leaked_s=0.003)
             yield at(resumed + 0.005, "resumed", node=node, pids=[7], leaked_s=0.003)
         for node, (signalled, exited, _, started, _) in script.outages.items():
+            if script.step == "join":
+                yield at(started, "started", node=node, pid=8, why="first")
+                continue
             if script.is_graceful:
                 yield at(signalled + 0.002, "stopping", node=node, signal="term", timeout_s=10.0)
                 yield at(exited, "stopped", node=node, took_s=exited - signalled, code=0, forced=False)
@@ -145,6 +156,31 @@ class Recorder:
         if script.topic == "crash" and script.at < inf:
             yield at(script.at, "exited", node=script.node, pid=8, code=-6, expected=False)
             yield at(script.at + SUPERVISOR_S, "started", node=script.node, pid=9, why="supervisor")
+
+    def _final_stop(self, t: float) -> Iterator[Event]:
+        script, at = self._script, self._at
+        if script.is_standard and not script.is_graceful and script.step != "leave":
+            code = -11 if script.shows("bad stop", "n3", t) else 0
+            yield at(t, "final_stop", nodes=["n3"])
+            yield at(t + 0.002, "stopping", node="n3", signal="term", timeout_s=10.0)
+            yield at(t + 0.02, "stopped", node="n3", took_s=0.018, code=code, forced=False)
+            yield at(t + 0.02, "exited", node="n3", pid=8, code=code, expected=True)
+
+    def _link_checks(self) -> Iterator[Event]:
+        counts = {
+            "sent": 400,
+            "received": 400,
+            "duplicated": 0,
+            "reordered": 0,
+            "corrupted": 0,
+            "doubt": None,
+        }
+        for name, _, node, start, end in self._script.faults("link"):
+            for t, trial, delay_s in ((-1, None, 0), (start, name, DELAY_S), (end, name, 0)):
+                stats = dict.fromkeys(("min", "median", "p90", "max"), delay_s + 5e-5)
+                pairs = {f"{node} {peer}": counts | {"delay_s": stats} for peer in NODES if peer != node}
+                span = {"from": self._script.zero + t + 0.05, "to": self._script.zero + t + 0.35}
+                yield self._at(t + 0.37, "links_check", trial=trial, pairs=pairs, **span)
 
     def _lines(self) -> Iterator[Event]:
         script = self._script

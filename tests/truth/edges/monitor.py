@@ -8,9 +8,11 @@ from random import Random
 from typing import Any, NamedTuple
 
 from tests.truth.edges import world
-from tests.truth.edges.scripts import Script
+from tests.truth.edges.scripts import ROUND_S, Script
+from tests.truth.edges.store import Store
 
-ROUND_S, CLOSES_S, TIMEOUT_S = 0.5, 0.45, 1.0
+CLOSES_S, TIMEOUT_S = 0.45, 1.0
+MIB = 2**20
 
 
 class Poll(NamedTuple):
@@ -27,8 +29,8 @@ class Poll(NamedTuple):
 class Monitors:
     """Implements the requests of the agent protocol that observation uses. Samples are on the run's clock."""
 
-    def __init__(self, script: Script) -> None:
-        self._script, self._rng = script, Random(script.seed)
+    def __init__(self, script: Script, store: Store) -> None:
+        self._script, self._store, self._rng = script, store, Random(script.seed)
         self._queries: list[dict[str, Any]] = []
         self._heights: dict[str, int] = {}
         self._in_flight: dict[str, Poll] = {}
@@ -68,7 +70,15 @@ class Monitors:
                 self._collect(query, t, sample)
             if query["node"] in changed:
                 self._due[query["key"]] = t
+        if self._script.gauge:
+            sample["resources"] = {node: self._resources(node, t) for node in nodes}
         return sample
+
+    def _resources(self, node: str, t: float) -> list[int] | None:
+        if world.born(self._script, node, t) is None:
+            return None
+        amount = world.amount(self._script, node, t)
+        return [amount * MIB, amount + self._store.connections(node, t), 1]
 
     def _scan(self, node: str, t: float, sample: dict[str, Any]) -> bool:
         script, before = self._script, self._processes.get(node)
@@ -87,7 +97,7 @@ class Monitors:
         if is_due and key not in self._in_flight:
             height = self._heights.pop(key, None)
             poll = self._poll(query["node"], path.replace("$height", str(height)), t)
-            self._in_flight[key] = poll._replace(height=height)
+            self._in_flight[key] = poll if height is None else poll._replace(height=height)
             self._due[key] = t if poll.outcome == "refused" else t + query.get("every", 0)
 
     def _poll(self, node: str, path: str, t: float) -> Poll:

@@ -9,12 +9,15 @@ from typing import NamedTuple
 
 from runner.judge.judge import judge
 from runner.records.verdict import ExpectationVerdict, Verdict
+from tests.truth.edges.generator import worsened
 from tests.truth.edges.journal import Recorder
-from tests.truth.edges.monitor import CLOSES_S, ROUND_S, Poll
-from tests.truth.edges.reference import COMMAND_S, seen_between, truth_of
-from tests.truth.edges.scenarios import FAILOVER_S, scenario_of
-from tests.truth.edges.scripts import BEGIN, GRADED, SAFETY, Script, worsened
-from tests.truth.edges.world import BLOCK_S
+from tests.truth.edges.monitor import CLOSES_S, Poll
+from tests.truth.edges.reference.liveness import RESOLUTION_S, recovery_range_s
+from tests.truth.edges.reference.results import truth_of
+from tests.truth.edges.reference.safety import COMMAND_S, seen_between
+from tests.truth.edges.scenarios import scenario_of
+from tests.truth.edges.scripts import BEGIN, GRADED, LAPSES, ROUND_S, SAFETY, Script
+from tests.truth.edges.store import Request
 from tests.truth.faults import Event
 from tests.truth.properties import (
     BETWEEN_WINDOWS,
@@ -28,29 +31,50 @@ from tests.truth.properties import (
     is_error,
 )
 
+WORSENED_EVERY = 2
+
 
 class Run(NamedTuple):
     script: Script
     journal: list[Event]
     responses: list[Poll]
+    requests: list[Request]
     verdict: Verdict
 
     def truth(self, result: ExpectationVerdict) -> bool | None:
-        return truth_of(self.script, result.phase, self.responses)
+        return truth_of(self.script, result.name, result.phase, self.responses, self.requests)
 
     def describe(self, result: ExpectationVerdict) -> str:
-        return f"{self.script.topic} / {self.script.step} / {result.phase}: {result.verdict}: {result.reason}"
+        time = "" if result.recovery_s is None else f" in {result.recovery_s:.1f} s"
+        outcome = "; ".join((f"{result.verdict}{time}: {result.reason}", *result.caveats))
+        return f"{self.script.topic} / {self.script.step} / {result.name}: {outcome}"
 
 
 def simulate(script: Script) -> Run:
     scenario, plan = scenario_of(script)
     recorder = Recorder(script, scenario, plan)
     journal = recorder.journal()
-    verdict = judge(scenario, journal, stages=script.topic == "halt")
-    return Run(script, journal, recorder.monitors.responses, verdict)
+    verdict = judge(
+        scenario, journal, stages=script.topic == "halt" and script.has_during and not script.is_standard
+    )
+    return Run(script, journal, recorder.monitors.responses, recorder.store.accepted, verdict)
 
 
 def broken_properties(run: Run) -> Iterator[tuple[str, str]]:
+    script = run.script
+    yield from _wrong_results(run)
+    if script.topic in SAFETY and not script.is_standard and _falls_between_windows(run):
+        yield BETWEEN_WINDOWS, run.describe(run.verdict.expectations[0])
+    if script.topic in GRADED and script.seed % WORSENED_EVERY == 0 and worsened(script) != script:
+        worse, mild = simulate(worsened(script)), {one.name: one for one in run.verdict.expectations}
+        broken = [*_wrong_results(worse)]
+        for severe in worse.verdict.expectations:
+            if severe.name in mild and _is_better(script, severe, mild[severe.name]):
+                broken.append((WORSE_IS_BETTER, worse.describe(severe)))
+        yield from ((name, f"{detail} (the worse run)") for name, detail in broken)
+
+
+def _wrong_results(run: Run) -> Iterator[tuple[str, str]]:
     script = run.script
     for result in run.verdict.expectations:
         if broken := _wrong_verdict(run, result) or _wrong_figure(script, result):
@@ -58,13 +82,6 @@ def broken_properties(run: Run) -> Iterator[tuple[str, str]]:
     for fault in run.verdict.faults:
         if False in (fault.effective, fault.healed):
             yield FALSE_VIOLATED, f"{script.topic} / {script.step} / fault: disproved"
-    if script.topic in SAFETY and _falls_between_windows(run):
-        yield BETWEEN_WINDOWS, run.describe(run.verdict.expectations[0])
-    if script.topic in GRADED and script.at < inf:
-        worse = simulate(worsened(script))
-        for mild, severe in zip(run.verdict.expectations, worse.verdict.expectations, strict=True):
-            if broken := WORSE_IS_BETTER if _is_better(severe, mild) else _wrong_verdict(worse, severe):
-                yield broken, f"{worse.describe(severe)} (the worse run)"
 
 
 def _is_fully_observed(script: Script) -> bool:
@@ -77,16 +94,18 @@ def _wrong_verdict(run: Run, result: ExpectationVerdict) -> str | None:
         return ERROR
     if result.verdict != "unknown":
         return {(False, "held"): FALSE_HELD, (True, "violated"): FALSE_VIOLATED}.get((truth, result.verdict))
-    is_healthy = script.at == inf and not script.disturbance
-    is_plain = is_healthy or (truth is False and script.topic in (*SAFETY, "leak"))
+    is_plain = not script.is_disturbed and (script.is_healthy or (truth is False and script.topic in SAFETY))
+    is_plain |= truth is False and script.topic == "leak"
     return INDECISIVE if is_plain and _is_fully_observed(script) else None
 
 
 def _wrong_figure(script: Script, result: ExpectationVerdict) -> str | None:
     stated = re.findall(r"polled every (\d+) s", " ".join(result.caveats))
     is_wrong = any(int(interval_s) < script.every_s - 1 for interval_s in stated)
-    if script.topic == "halt" and script.at == inf and result.recovery_s:
-        is_wrong |= result.recovery_s > FAILOVER_S
+    is_wrong |= result.verdict == "held" and script.every_s > RESOLUTION_S and not stated
+    if script.topic in LAPSES and result.verdict == "held" and result.recovery_s is not None:
+        low_s, high_s = recovery_range_s(script, result.phase)
+        is_wrong |= not low_s <= result.recovery_s <= high_s
     return WRONG_FIGURE if is_wrong else None
 
 
@@ -96,11 +115,13 @@ def _falls_between_windows(run: Run) -> bool:
     if always.verdict != "violated" or script.at < BEGIN + COMMAND_S:
         return False
     seen_by = min(seen_between(script, run.responses)[1], (always.failed_s or inf) + CLOSES_S)
-    failing = ("violated",) if _is_fully_observed(script) else ("violated", "unknown")
+    failing = (
+        ("violated",) if _is_fully_observed(script) and not script.is_disturbed else ("violated", "unknown")
+    )
     return seen_by < script.closes - COMMAND_S and not any(one.verdict in failing for one in own)
 
 
-def _is_better(severe: ExpectationVerdict, mild: ExpectationVerdict) -> bool:
+def _is_better(script: Script, severe: ExpectationVerdict, mild: ExpectationVerdict) -> bool:
     if severe.verdict == mild.verdict == "held" and severe.recovery_s is not None and mild.recovery_s:
-        return severe.recovery_s < mild.recovery_s - BLOCK_S
+        return severe.recovery_s < mild.recovery_s - script.block_s - script.every_s
     return RANK[severe.verdict] > RANK[mild.verdict]

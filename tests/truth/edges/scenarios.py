@@ -11,12 +11,15 @@ from runner.plan.model import Plan
 from runner.plan.planner import make
 from runner.scenario.loader import load
 from runner.scenario.model import Scenario
-from tests.truth.edges.scripts import BEGIN, HOLD_S, LASTING, SAFETY, STEPS, WITHIN_S, Script
+from tests.truth.edges.scripts import BEGIN, LASTING, LEAK_LIMIT, NODES, ROUND_S, Script
+from tests.truth.edges.store import TIMEOUT_S
+from tests.truth.faults import DELAY_S
 
 LINE = "marker"
-AVAILABLE_S, FAILOVER_S, LEAK_LIMIT, LATENCY_S = 5.0, 3.0, 10, 0.4
+FAILOVER_S, LATENCY_S, PERCENTILE = 3.0, 0.4, 95
 _API = {"ports": {"api": 8000}}
 _BLOCK = {"finalized": ["height", "hash"]}
+_TERM = {"signal": "term"}
 _CONDITIONS = {
     "rollback": {"never_back": "x"},
     "change": {"unchanged": "x"},
@@ -24,28 +27,38 @@ _CONDITIONS = {
     "line": {"not": {"log": LINE}},
     "rewrite": "prefix_intact",
     "stuck": "prefix_intact",
-    "leak": f"x <= before + {LEAK_LIMIT}",
-    "halt": {"available": {"within": f"{AVAILABLE_S:g}s", "fact": "height"}},
-    "tail": {"serves": {"percentile": 95, "latency": f"{LATENCY_S:g}s"}},
+    "flag": "x",
+    "silence": "up",
+    "isolation": "connected",
+    "lag": {"progress": "height"},
+    "halt": {"progress": "height"},
+    "tail": {"serves": {"percentile": PERCENTILE, "latency": f"{LATENCY_S:g}s"}},
+    "slowdown": "serves",
+    "refusal": {"serves": {"each": True, "latency": "1s"}},
 }
+_PHASES = {"banner": ("after",), "stuck": ("always",), "tail": ("during",), "leak": ("always", "after")}
+_PHASES |= dict.fromkeys(("slowdown", "refusal"), ("after", "during"))
+_WAIVED = ("up", "connected", "agree", "progress", "serves", "no_crash", "never_back")
 
 
 def scenario_of(script: Script) -> tuple[Scenario, Plan]:
-    lasts = {"for": f"{script.heal - BEGIN:g}s"} if script.step in LASTING else {}
-    timeline = [{"at": f"{BEGIN:g}s", **lasts, **STEPS[script.step], "name": "hit"}]
-    if later := script.pauses.get("n2"):
-        timeline.append({"at": f"{later[0]:g}s", "for": f"{later[1] - later[0]:g}s", "pause": "n2"})
-    network = {
-        "driver": "local",
-        "quorum": "1/2",
-        "nodes": {"count": 3, "run": ["node"]},
-        "observe": [query | _API for query in _queries(script)],
-        "operations": {"remove": {"http": "/remove", "post": {}, "leaves": True, **_API}},
-    }
-    expect = [one | {"name": f"in-{phase}"} for phase, one in _expectations(script).items()]
-    document = {"seatrial": 1, "network": network, "timeline": timeline, "expect": expect}
-    if script.topic == "tail":
-        document["workload"] = {"rate": "10/s", "to": "n1", "send": {"http": "/put/$key", **_API}}
+    lasts = {"for": f"{script.fault_s:g}s"} if script.step in LASTING else {}
+    timeline = [{"at": f"{BEGIN:g}s", **lasts, **_fault(script, script.step, "n3"), "name": "hit"}]
+    if later := script.later:
+        times = {"at": f"{later.start:g}s", "for": f"{later.end - later.start:g}s"}
+        timeline.append({**times, **_fault(script, later.kind, later.node), "name": later.name})
+    document: dict[str, Any] = {"network": _network(script), "timeline": timeline}
+    if script.is_standard:
+        document |= {"seatrial": 2, "recovery": f"{script.within_s:g}s"}
+    else:
+        document |= {"seatrial": 1, "expect": _expectations(script)}
+    if script.waived_node:
+        document["waive"] = [
+            {"check": one, "nodes": script.waived_node, "reason": "known"} for one in _WAIVED
+        ]
+    if script.rate:
+        send = {"http": "/put/$key", **_API}
+        document["workload"] = {"rate": f"{script.rate}/s", "timeout": f"{TIMEOUT_S:g}s", "send": send}
     return _planned(json.dumps(document | {"limits": {"lose_quorum": True}}))
 
 
@@ -56,30 +69,60 @@ def _planned(document: str) -> tuple[Scenario, Plan]:
     return loaded.scenario, make(loaded.scenario, nodes_of(loaded.scenario.network), seed=0)
 
 
+def _fault(script: Script, step: str, node: str) -> dict[str, Any]:
+    return {
+        "link": {"link": {"of": node, "delay": f"{DELAY_S:g}s"}},
+        "drain": {"kill": {"of": node, **_TERM}},
+        "wipe": {"restart": {"of": node, "wipe": True}},
+        "restart two": {"restart": {"of": NODES[1:], **_TERM}},
+        "restart all": {"restart": {"of": NODES}},
+        "roll": {"restart": {"of": NODES, **_TERM}, "roll": f"{script.roll_s:g}s"},
+        "join": {"start": node},
+        "leave": {"request": {"operation": "remove", "of": node}},
+    }.get(step, {step: node})
+
+
+def _network(script: Script) -> dict[str, Any]:
+    run = {"run": ["node"]}
+    with_joiner = [{"group": "first", "names": "n", "count": 2, **run}, {"group": "n3", "waits": True, **run}]
+    return {
+        "driver": "local",
+        "quorum": "1/2",
+        "nodes": with_joiner if script.step == "join" else {"count": 3, **run},
+        "observe": [query | _API for query in _queries(script)],
+        "operations": {"remove": {"http": "/remove", "post": {}, "leaves": True, **_API}},
+    }
+
+
 def _queries(script: Script) -> list[dict[str, Any]]:
     ping = {"http": "/ping", "facts": {"role": "role"}}
     if script.topic in ("rewrite", "stuck"):
         tip = {"http": "/facts", "facts": _BLOCK | {"height": "height"}}
         return [tip, {"http": "/block/$height", "facts": _BLOCK}]
-    if script.topic not in ("rollback", "change", "leak", "halt"):
+    if not (script.has_chain or script.topic in ("rollback", "change", "flag") or script.gauge == "x"):
         return [ping]
-    fact = "height" if script.topic == "halt" else "x"
-    query = {"http": "/facts", "facts": {fact: fact}}
-    return [query] if script.every_s == 0.5 else [ping, query | {"every": f"{script.every_s:g}s"}]
+    fact = "height" if script.has_chain else "x"
+    query = {"http": "/facts", "facts": {fact: fact} | (_BLOCK if script.is_standard else {})}
+    return [query] if script.every_s == ROUND_S else [ping, query | {"every": f"{script.every_s:g}s"}]
 
 
-def _expectations(script: Script) -> dict[str, dict[str, Any]]:
-    banner = {"log": {"text": LINE, "share": "all", "of": list(script.outages)}}
-    that = _CONDITIONS.get(script.topic, banner)
+def _condition(script: Script) -> Any:
+    if script.topic == "banner":
+        return {"log": {"text": LINE, "share": "all", "of": list(script.outages)}}
+    if script.topic == "leak":
+        return f"{script.gauge} <= before + {LEAK_LIMIT}{'MiB' if script.gauge == 'memory' else ''}"
+    return _CONDITIONS[script.topic]
+
+
+def _expectations(script: Script) -> list[dict[str, Any]]:
+    that, within = _condition(script), f"{script.within_s:g}s"
     windows = {
         "always": {"always": that},
-        "after": {"after": "hit", "within": f"{WITHIN_S:g}s", "hold": f"{HOLD_S:g}s", "that": that},
+        "after": {"after": "hit", "within": within, "hold": "1s", "that": that},
         "during": {"during": "hit", "that": that},
     }
-    if script.topic in SAFETY:
-        return {phase: one for phase, one in windows.items() if script.has_during or phase != "during"}
-    if script.topic == "halt" and script.step != "roll":
-        failover = {"during": "hit", "within": f"{FAILOVER_S:g}s", "that": {"progress": "height"}}
-        return {"always": windows["always"], "during": failover}
-    phase = {"halt": "always", "stuck": "always", "tail": "during"}.get(script.topic, "after")
-    return {phase: windows[phase]}
+    if script.topic == "halt":
+        windows["always"] = {"always": {"available": {"within": within, "fact": "height"}}}
+        windows["during"]["within"] = f"{FAILOVER_S:g}s"
+    phases = (one for one in _PHASES.get(script.topic, windows) if script.has_during or one != "during")
+    return [windows[phase] | {"name": f"in-{phase}"} for phase in phases]

@@ -1,45 +1,29 @@
-"""The random choices of one run. Times are seconds on the fault timeline. Uses no product code."""
+"""What happens in one run. Times are seconds on the fault timeline. Uses no product code."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from math import inf
-from random import Random
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 NODES = ("n1", "n2", "n3")
-BEGIN, HEAL, ROLL_S, WITHIN_S, HOLD_S = 1.0, 7.0, 4.0, 5.0, 1.0
-LONG_HEAL = 13.0
-"""The end of a fault under which a halt or a latency is measured."""
-SAFETY = ("rollback", "change", "crash", "line", "rewrite")
-GRADED = ("halt", "leak", "tail")
+BEGIN, ROUND_S = 1.0, 0.5
+NEVER = inf, inf
+LEAK_LIMIT = 10
 
-_TERM = {"signal": "term"}
-STEPS: dict[str, dict[str, Any]] = {
-    "pause": {"pause": "n3"},
-    "kill": {"kill": "n3"},
-    "drain": {"kill": {"of": "n3", **_TERM}},
-    "restart": {"restart": "n3"},
-    "wipe": {"restart": {"of": "n3", "wipe": True}},
-    "restart two": {"restart": {"of": ["n2", "n3"], **_TERM}},
-    "roll": {"restart": {"of": list(NODES), **_TERM}, "roll": f"{ROLL_S:g}s"},
-    "leave": {"request": {"operation": "remove", "of": "n3"}},
+SAFETY = ("rollback", "change", "crash", "line", "rewrite")
+LAPSES = ("flag", "silence", "isolation", "lag", "halt")
+SERVICE = ("tail", "slowdown", "refusal")
+GRADED = (*LAPSES, *SERVICE, "leak")
+
+LASTING = ("pause", "kill", "drain", "link")
+REPLACED = {
+    **dict.fromkeys(("kill", "drain", "restart", "wipe", "join"), ("n3",)),
+    **dict.fromkeys(("restart all", "roll"), NODES),
+    "restart two": NODES[1:],
 }
-LASTING = ("pause", "kill", "drain")
-_STEPS_BY_TOPIC = {
-    **dict.fromkeys(SAFETY, tuple(STEPS)),
-    "change": tuple(step for step in STEPS if step != "wipe"),
-    "banner": ("kill", "drain", "restart", "restart two", "roll"),
-    "stuck": ("wipe",),
-    "halt": ("kill", "pause", "roll"),
-    "leak": ("restart", "kill"),
-    "tail": ("kill",),
-}
-_WEIGHTS = {"rollback": 26, "change": 22, "crash": 14, "line": 18, "rewrite": 6, "banner": 6, "stuck": 1}
-_WEIGHTS |= {"halt": 3, "leak": 3, "tail": 1}
-_DISTANCES_S = (0.0, 0.01, 0.04, 0.08, 0.15, 0.3, 0.6, 1.2, 2.5)
 
 
 class Outage(NamedTuple):
@@ -53,6 +37,27 @@ class Outage(NamedTuple):
     listens: float
 
 
+class Fault(NamedTuple):
+    name: str
+    kind: str
+    node: str
+    start: float
+    end: float
+
+
+class Spells(NamedTuple):
+    """Recurring periods in which a healthy node uses more resources, or keeps requests waiting."""
+
+    first: float
+    period_s: float
+    length_s: float
+    until: float
+
+    def remaining_s(self, t: float) -> float:
+        is_due = self.first <= t < self.until
+        return max(0.0, self.length_s - (t - self.first) % self.period_s) if is_due else 0.0
+
+
 @dataclass(frozen=True)
 class Script:
     """One step, its timing, and a defect of the kind ``topic`` that begins ``at`` some time, or never."""
@@ -64,23 +69,37 @@ class Script:
     """The steady state on the run's clock, which sets the phase of the polls."""
     poll_s: Mapping[str, float]
     stop_s: Mapping[str, float]
-    boot_s: float
-    back_off_s: float
-    every_s: float
-    lag_s: float
+    boot_s: float = 0.01
+    back_off_s: float = 0.0
+    every_s: float = ROUND_S
+    lag_s: float = 0.0
     """The longest delay of the messages from the host of n3; 0 if there is only one host."""
-    disturbance: str = ""
-    """What happens in the recovery: a host ``stall``, a later ``fault``, or both."""
+    is_standard: bool = False
+    waived_node: str = ""
+    fault_s: float = 6.0
+    roll_s: float = 4.0
+    within_s: float = 5.0
+    block_s: float = 1.0
+    gauge: str = ""
+    rate: int = 0
+    spells: Spells | None = None
+    later: Fault | None = None
+    stall: tuple[float, float] = NEVER
     node: str = "n1"
     at: float = inf
-    size: float = inf
-    """The duration of a halt or rewrite, the size of a leak, or the latency of a tail."""
+    lasts_s: float = inf
+    size: float = 0.0
+    """The amount that leaks, or the latency of a slow request."""
+    rise_s: float = 0.001
+    one_in: int = 1
 
     @property
-    def heal(self) -> float:
-        if self.step == "leave":
-            return BEGIN + 0.05 + self.stop_s["n3"]
-        return LONG_HEAL if self.topic in ("halt", "tail") else HEAL
+    def is_healthy(self) -> bool:
+        return self.at == inf
+
+    @property
+    def is_disturbed(self) -> bool:
+        return self.later is not None or self.stall != NEVER
 
     @property
     def is_graceful(self) -> bool:
@@ -90,14 +109,22 @@ class Script:
     def has_during(self) -> bool:
         return self.step in (*LASTING, "roll")
 
+    @property
+    def has_chain(self) -> bool:
+        return self.is_standard or self.topic in ("halt", "lag", "rewrite", "stuck")
+
+    @property
+    def heal(self) -> float:
+        return BEGIN + (0.05 + self.stop_s["n3"] if self.step == "leave" else self.fault_s)
+
     @cached_property
     def outages(self) -> dict[str, Outage]:
-        targets = {"pause": (), "leave": (), "restart two": NODES[1:], "roll": NODES}.get(self.step, ("n3",))
         outages = {}
-        for number, node in enumerate(targets):
-            signalled = BEGIN + number * ROLL_S * (self.step == "roll")
+        for number, node in enumerate(REPLACED.get(self.step, ())):
+            commanded = BEGIN + number * self.roll_s * (self.step == "roll")
+            signalled = -inf if self.step == "join" else commanded
             exited = signalled + 0.006 + self.stop_s[node] * self.is_graceful
-            due = self.heal if self.step in LASTING else signalled
+            due = self.heal if self.step in LASTING else commanded
             started = max(due, exited) + 0.01 + self.back_off_s
             outages[node] = Outage(signalled, exited, due, started, started + self.boot_s)
         return outages
@@ -107,74 +134,39 @@ class Script:
         return max((one.started for one in self.outages.values()), default=self.heal)
 
     @property
-    def closes(self) -> float:
-        return self.ended + WITHIN_S + HOLD_S
+    def deadline(self) -> float:
+        return self.ended + self.within_s
 
     @property
+    def closes(self) -> float:
+        return self.deadline + (5.0 if self.is_standard else 1.0)
+
+    @cached_property
     def over(self) -> float:
-        is_prolonged = self.topic == "stuck" or self.disturbance
-        return self.closes + (14 if is_prolonged else 3 if self.topic in GRADED else 1.5)
+        """The end of the run, which is no earlier than the engine's."""
+        is_graded = self.topic in GRADED or self.is_standard
+        if self.topic == "stuck" or (is_graded and self.is_disturbed):
+            return max(self.closes, self.later.end if self.later else 0) + 13
+        return self.closes + (7 if self.gauge and self.spells else 3 if is_graded else 1.5)
+
+    @property
+    def until(self) -> float:
+        return self.at + self.lasts_s
+
+    def faults(self, kind: str) -> list[Fault]:
+        own = Fault("hit", self.step, "n3", BEGIN, self.heal)
+        return [one for one in (own, self.later) if one and one.kind == kind and one.start < self.over]
 
     @cached_property
     def pauses(self) -> dict[str, tuple[float, float]]:
-        later = round(self.ended) + 3.0
-        own = {"n3": (BEGIN, self.heal)} if self.step == "pause" else {}
-        return own | ({"n2": (later, later + 1.5)} if "fault" in self.disturbance else {})
+        return {one.node: (one.start, one.end) for one in self.faults("pause")}
 
-    @property
-    def stall(self) -> tuple[float, float]:
-        return (self.ended + 0.9, self.ended + 2.4) if "stall" in self.disturbance else (inf, inf)
+    def shows(self, topic: str, node: str, t: float) -> bool:
+        return topic == self.topic and node == self.node and self.at <= t < self.until
 
     def runs_from(self, node: str, t: float) -> float:
         """Return the first time from ``t`` on at which a node has a process that is not paused."""
-        paused, resumed = self.pauses.get(node, (inf, inf))
+        paused, resumed = self.pauses.get(node, NEVER)
         if (outage := self.outages.get(node)) and outage.exited <= t <= outage.started:
             return outage.started + 0.001
         return resumed + 0.006 if paused + 0.004 <= t <= resumed + 0.005 else t
-
-
-def random_script(seed: int) -> Script:
-    rng = Random(seed)
-    (topic,) = rng.choices(list(_WEIGHTS), list(_WEIGHTS.values()))
-    step, is_graded = rng.choice(_STEPS_BY_TOPIC[topic]), topic in GRADED
-    backs_off = not is_graded and step != "roll" and rng.random() < 0.1
-    intervals_s = {"rollback": (2, 5, 30, 60), "change": (2, 5, 30, 60), "halt": (2,)}.get(topic, (0.5,))
-    script = Script(
-        seed,
-        topic,
-        step,
-        zero=round(rng.uniform(0, 0.5) + (9 if is_graded else 3), 3),
-        poll_s={node: rng.choice((0.004, 0.004, 0.1, 0.44, 0.44, 0.8)) for node in NODES},
-        stop_s={node: rng.choice((0.01, 0.2, 1.0, 2.5)) * rng.uniform(0.5, 1) for node in NODES},
-        boot_s=rng.choice((0.01, 0.01, 0.1, 0.6, 1.4)),
-        back_off_s=rng.choice((0.3, 3, 14, 40)) if backs_off else 0.0,
-        every_s=rng.choice(intervals_s) if rng.random() < 0.25 else 0.5,
-        lag_s=rng.choice((0.01, 0.7, 1.5, 2.8)) if not is_graded and rng.random() < 0.25 else 0.0,
-        disturbance=rng.choice(("", "stall", "fault", "stall, fault")) if topic == "leak" else "",
-    )
-    return script if rng.random() < 0.2 else _with_defect(script, rng)
-
-
-def _with_defect(script: Script, rng: Random) -> Script:
-    if script.topic in ("banner", "stuck"):
-        return replace(script, node="n3", at=BEGIN)
-    if script.topic == "leak":
-        return replace(script, node="n3", at=script.ended + rng.choice((0, 2, 3.6)), size=rng.choice((4, 20)))
-    if script.topic in GRADED:
-        sizes = (1.0, 2.2, 4.5, 6.0) if script.topic == "halt" else (0.05, 0.8)
-        return replace(script, at=BEGIN + rng.uniform(0, 4), size=rng.choice(sizes))
-    edges = [BEGIN, script.ended, script.closes, *(t for one in script.outages.values() for t in one)]
-    node = rng.choice((*NODES, "n3"))
-    at = script.runs_from(node, max(0.2, rng.choice(edges) + rng.choice((-1, 1)) * rng.choice(_DISTANCES_S)))
-    own = script.outages.get(node)
-    if script.topic == "crash" and own and own.signalled - 0.2 < at < own.started:
-        at = own.started + 0.005
-    if script.topic == "crash" and node in script.pauses and at < BEGIN + 0.01:
-        node = "n1"
-    size = rng.choice((0.7, inf)) if script.topic == "rewrite" else inf
-    return replace(script, node=node, at=min(at, script.over - 1.0), size=size)
-
-
-def worsened(script: Script) -> Script:
-    """Return the same run with a longer halt, a larger leak or a slower tail."""
-    return replace(script, size=script.size * 2.1)

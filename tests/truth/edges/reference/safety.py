@@ -1,4 +1,4 @@
-"""Whether a script's condition is true in a window; None if either verdict is right. Uses no product code."""
+"""Which windows claim a safety defect."""
 
 from __future__ import annotations
 
@@ -6,9 +6,8 @@ from collections.abc import Sequence
 from math import inf
 
 from tests.truth.edges.journal import LOG_READ_S
-from tests.truth.edges.monitor import CLOSES_S, ROUND_S, Poll
-from tests.truth.edges.scenarios import AVAILABLE_S, LATENCY_S, LEAK_LIMIT
-from tests.truth.edges.scripts import BEGIN, LASTING, Script
+from tests.truth.edges.monitor import CLOSES_S, Poll
+from tests.truth.edges.scripts import BEGIN, LASTING, ROUND_S, Script
 
 COMMAND_S = 0.008
 """How long the agents take to carry out a command, so that an edge is no sharper than this."""
@@ -26,17 +25,7 @@ def period(script: Script, phase: str) -> tuple[float, float]:
     return {"always": (0.0, script.over), "during": (BEGIN, seam), "after": recovery}[phase]
 
 
-def truth_of(script: Script, phase: str, responses: Sequence[Poll]) -> bool | None:
-    if script.at == inf:
-        return True
-    if script.topic in ("banner", "stuck"):
-        return False
-    if script.topic in ("leak", "tail"):
-        return script.size < (LEAK_LIMIT if script.topic == "leak" else LATENCY_S)
-    if script.topic == "halt":
-        margin_s = 2 * script.every_s + 3
-        is_long = phase == "always" and script.size > AVAILABLE_S + margin_s
-        return False if is_long else True if script.size <= AVAILABLE_S - margin_s else None
+def is_safe(script: Script, phase: str, responses: Sequence[Poll]) -> bool | None:
     start, end = period(script, phase)
     earliest, latest = seen_between(script, responses)
     # A recovery is watched for one more sample.
@@ -58,7 +47,7 @@ def seen_between(script: Script, responses: Sequence[Poll]) -> tuple[float, floa
     certain = [poll for poll in responses if not poll.sent <= started <= poll.answered + unsure_s]
     earlier = [poll for poll in certain if poll.read < script.at]
     first = next((poll for poll in certain if poll.read >= script.at), None)
-    if first is None or not earlier or script.size < inf or (script.step, script.node) == ("leave", "n3"):
+    if first is None or not earlier or script.lasts_s < inf or (script.step, script.node) == ("leave", "n3"):
         return script.at, inf
     if script.step == "wipe" and earlier[-1].read < started < first.read:
         return script.at, inf
