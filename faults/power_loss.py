@@ -11,7 +11,9 @@ from faults.model import NetworkModel, NodeStatus, Status
 class PowerLoss(Fault, Targets, kind="power_loss", short="of"):
     """Kills the targets and discards their unsynced writes, then restarts them when the step ends.
 
-    Unlike ``kill``, this loses the page cache of the data folder. It requires ``driver: local`` and root.
+    Unlike ``kill``, this loses the page cache of the data folder, and closes no connection: the node sends
+    no FIN, RST or ICMP until it starts again. A peer finds out when it times out, or when it next sends to
+    the restarted node. The fault requires ``driver: local``, root, and ``CONFIG_INET_DIAG_DESTROY``.
 
     Each target's data folder is a 1 GiB ext4 volume on a loop device, so ``mkfs.ext4`` must be installed. The
     fault is verified if a synced canary file survives, an unsynced one is lost, and the node keeps its data

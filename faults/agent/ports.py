@@ -9,6 +9,7 @@ Ports = Mapping[str, int]
 """A node's declared ports: name → number."""
 Port = Union[str, int]
 """A port reference: a declared name or a number."""
+HEARTBEAT_PORT, SCAN_PORT = 9, 19
 
 
 def read_ports(node: str, raw: Any) -> Ports:

@@ -10,6 +10,7 @@ import errno
 import socket
 import struct
 from collections.abc import Container, Iterable, Mapping, Sequence
+from contextlib import closing
 from typing import Any, NamedTuple
 
 from faults.agent.address_aliases import AliasIndex
@@ -21,6 +22,10 @@ _SOCK_DIAG = 4
 _BY_FAMILY, _DESTROY = 20, 21
 _OPEN = 1 << 1 | 1 << 4 | 1 << 5 | 1 << 8
 """The TCP states that can carry data: established and half-closed."""
+_OWES_FIN = 1 << 4 | 1 << 9 | 1 << 11
+"""FIN_WAIT1, LAST_ACK and CLOSING."""
+_LINGERS = 1 << 5 | 1 << 6
+"""FIN_WAIT2 and TIME_WAIT."""
 _REQUEST = struct.Struct("=BBBxI")
 _ID = slice(4, 52)
 """The position of ``inet_diag_sockid`` (ports, addresses, interface, cookie) in a response."""
@@ -131,13 +136,30 @@ def reset(places: Mapping[str, Location], pairs: set[Pair], *, own: Container[st
     return _summarize(endpoints, still_open, node_by_address, problems)
 
 
+def destroy_closing(location: Location) -> str:
+    """Destroy the TCP sockets that a node's dead processes left behind. Raises OSError.
+
+    Return why one of them may still send its FIN, or an empty string.
+    """
+    with closing(_open_diag_socket(location)) as diag_socket:
+        for family in (socket.AF_INET, socket.AF_INET6):
+            request = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, _OWES_FIN | _LINGERS) + bytes(48)
+            for reply in diag_socket.ask(_BY_FAMILY, DUMP, request):
+                try:
+                    _destroy(diag_socket, reply[0], reply[_ID])
+                except OSError as problem:
+                    if 1 << reply[1] & _OWES_FIN:  # older kernels cannot destroy a socket in TIME_WAIT
+                        return _describe_error(problem)
+    return ""
+
+
 def _destroy_all(
     endpoints: Iterable[ConnectionEnd], diag_sockets: Mapping[str, Netlink], problems: list[str]
 ) -> None:
     """Destroy each endpoint through its node's sock_diag socket, and add new errors to ``problems``."""
     for endpoint in endpoints:
         try:
-            _destroy(diag_sockets[endpoint.node], endpoint)
+            _destroy(diag_sockets[endpoint.node], endpoint.family, endpoint.identity)
         except OSError as problem:
             text = f"{endpoint.node}: {_describe_error(problem)}"
             if text not in problems:
@@ -219,10 +241,10 @@ def _node_pair(end: ConnectionEnd, node_by_address: Mapping[bytes, str]) -> Pair
     return min(names), max(names)
 
 
-def _destroy(diag_socket: Netlink, end: ConnectionEnd) -> None:
+def _destroy(diag_socket: Netlink, family: int, identity: bytes) -> None:
     """Destroy a socket, unless the RST from its peer has already closed it."""
     # 0xFFF selects all TCP states.
-    request = _REQUEST.pack(end.family, socket.IPPROTO_TCP, 0, 0xFFF) + end.identity
+    request = _REQUEST.pack(family, socket.IPPROTO_TCP, 0, 0xFFF) + identity
     try:
         diag_socket.ask(_DESTROY, ACK, request)
     except FileNotFoundError:

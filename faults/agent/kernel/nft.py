@@ -184,6 +184,11 @@ def differs(register: int, value: bytes) -> bytes:
     return _expression("cmp", attr(1, _be32(register)), attr(2, _be32(1)), nest(3, attr(1, value)))
 
 
+def is_transport(protocol: int) -> list[bytes]:
+    """Match the packets of one transport protocol."""
+    return [load_meta(META_L4PROTO, REG32_00), same(REG32_00, bytes([protocol]))]
+
+
 def unless_icmp(register: int, protocol: int) -> list[bytes]:
     """Match unless the packet is ICMP (protocol number ``protocol``), whose header has no ports."""
     return [load_meta(META_L4PROTO, register), differs(register, bytes([protocol]))]

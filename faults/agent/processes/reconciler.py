@@ -202,6 +202,7 @@ class Nodes:
         except OSError as problem:
             callback(name, None, f"a file of {name} could not be written: {problem}")
             return
+        self.storage.power_on(node)
         node.starting = True
         self._starter.start(node, partial(self._on_start_result, why, callback))
 

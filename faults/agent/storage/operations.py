@@ -17,6 +17,7 @@ from faults.agent.event_loop import Loop
 from faults.agent.node_state import Emit, Node
 from faults.agent.processes.spawn import result_of
 from faults.agent.storage.power import cut_power
+from faults.agent.storage.unpowered_links import UnpoweredLinks
 
 Operation = Mapping[str, Any]
 
@@ -44,9 +45,13 @@ def check_operations(node: Node, operations: Iterable[Operation]) -> None:
             raise ValueError(f"'count' must be a positive integer, not {operation['count']!r}")
         if node.location.is_discovered or not node.spec.data:
             raise ValueError(f"{node.name} has no data folder that this run created")
-        # A ``slow`` disk is ext4 on a loop device, as opposed to a tmpfs.
-        if operation["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):
+        if operation["do"] == POWER_LOSS and not _can_lose_power(node):
             raise ValueError(f"{node.name} cannot lose power: its data folder is not on a loop device")
+
+
+def _can_lose_power(node: Node) -> bool:
+    # A ``slow`` disk is ext4 on a loop device, as opposed to a tmpfs.
+    return not node.location.is_discovered and bool((node.spec.disk or {}).get("slow"))
 
 
 class DiskOperations:
@@ -58,10 +63,21 @@ class DiskOperations:
         self._volumes = volumes
         self._requested: dict[str, list[Operation]] = {}
         self._jobs: dict[str, _Job] = {}
+        self._links = UnpoweredLinks()
 
     def request(self, node: Node, operations: Iterable[Operation]) -> None:
-        """Store operations until the node's processes are gone."""
-        self._requested.setdefault(node.name, []).extend(operations)
+        """Store operations until the node's processes are gone. A power loss silences the node at once."""
+        for operation in operations:
+            if operation["do"] == POWER_LOSS:
+                self._links.silence(node)
+            self._requested.setdefault(node.name, []).append(operation)
+
+    def power_on(self, node: Node) -> None:
+        """Connect a node that is about to start, if it has lost power."""
+        if _can_lose_power(node):
+            self._links.prepare(node)
+            if problem := self._links.restore(node):
+                self._emit("storage", node=node.name, what=POWER_LOSS, verified=None, why=problem)
 
     def perform(self, node: Node) -> None:
         """Begin the requested operations. The node must have no processes."""
@@ -108,7 +124,9 @@ class DiskOperations:
         if os.path.islink(data_dir):
             return {"verified": False, "why": "the data folder is a link to data that the run did not create"}
         if action == POWER_LOSS:
-            return cut_power(self._volumes[node.name])
+            outcome = cut_power(self._volumes[node.name])
+            leak = self._links.leak(node)
+            return {"verified": False, "why": leak} if leak else outcome
         from faults.agent.storage import damage  # imported lazily to speed up the agent's start
 
         if action == "backup":

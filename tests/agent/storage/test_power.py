@@ -1,6 +1,8 @@
 """Power loss through a real agent, as the node itself sees it."""
 
 import os
+import select
+import socket
 import sys
 from pathlib import Path
 
@@ -8,7 +10,7 @@ import pytest
 
 from faults.agent.storage.power import require_own_device
 from tests.builders.agent_client import Refused, node
-from tests.builders.agent_lab import wait_for
+from tests.builders.agent_lab import Lab, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.root]
 
@@ -108,3 +110,54 @@ def test_power_loss_is_refused_for_a_data_folder_without_a_loop_device(agent, tm
         agent.change(1, OFF)
     with log.open() as file, pytest.raises(OSError, match="not on a loop device"):
         require_own_device(os.stat(tmp_path), file.fileno())
+
+
+SERVER = """
+import socket, sys, time
+open(sys.argv[1] + "/wal", "w").close()
+server = socket.socket()
+server.bind(("", 7000))
+server.listen()
+print(flush=True)
+peers = [server.accept() for _ in range(2)]
+print(flush=True)
+time.sleep(1000)
+"""
+AT_LOG_LINE = {"syscalls": {"a": [{"do": "power_loss", "call": "log", "text": "now"}]}}
+
+
+@pytest.mark.parametrize("state", [OFF, AT_LOG_LINE], ids=["step", "crash point"])
+def test_peers_learn_of_a_power_loss_only_by_sending_to_the_restarted_node(agent, tmp_path, state):
+    lab, server = Lab(agent, 1), ("10.77.0.2", 7000)
+    log = start(agent, tmp_path, SERVER)
+    agent.ask("renew", lease=60)
+    with (
+        lab.socket("n1", socket.SOCK_STREAM) as idle,
+        lab.socket("n1", socket.SOCK_STREAM) as unread,
+        lab.socket("n1", socket.SOCK_DGRAM) as datagrams,
+    ):
+        for peer in (idle, unread, datagrams):
+            peer.settimeout(10)
+            peer.connect(server)
+        line(log, 2)
+        unread.send(b"closing a socket with unread data sends an RST")
+        agent.change(1, state)
+        with log.open("a") as file:
+            file.write("now\n")
+        assert agent.event("storage", what="power_loss")["verified"] is True
+        if state is OFF:
+            datagrams.send(b"x")
+        agent.change(2)
+        assert line(log, 4) == ""
+        assert select.select([idle, unread, datagrams], [], [], 1)[0] == []
+        idle.send(b"x")
+        with pytest.raises(ConnectionResetError):
+            idle.recv(1)
+    lab.close()
+
+
+def test_a_power_loss_is_disproved_if_the_node_still_answers(agent, tmp_path):
+    start(agent, tmp_path)
+    assert agent.ask("command", argv=["nft", "flush", "ruleset"], env=dict(os.environ))["code"] == 0
+    agent.change(1, OFF)
+    assert agent.event("storage")["verified"] is False

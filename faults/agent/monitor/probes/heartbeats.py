@@ -27,10 +27,10 @@ from faults.agent.monitor.probes.heartbeat_pair import LOST_AFTER_S, Pair
 from faults.agent.monitor.probes.port_packets import TCP, UDP, Path, PortProbe
 from faults.agent.monitor.probes.port_routes import Routes, queued_packets
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
-from faults.agent.ports import Port, number_of
+from faults.agent.ports import HEARTBEAT_PORT, Port, number_of
 from faults.agent.reply import Refused
 
-PORT = 9
+PORT = HEARTBEAT_PORT
 BLIND_S = 1.0
 """A longer stall is reported as a gap in observation (``blind``)."""
 SLOW_PERIOD_S = 1.0
