@@ -26,6 +26,7 @@ from runner.judge.claims.measurement import (
 from runner.judge.claims.packet_stats import (
     CONFIDENCE,
     LABELS,
+    MAX_TESTED_BIT_S,
     PROBABILITIES,
     Match,
     MeasuredPair,
@@ -68,6 +69,7 @@ class ParameterResult:
     agrees: bool | None
     evidence: tuple[Evidence, ...]
     why: str = ""
+    is_out_of_reach: bool = False
 
 
 def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
@@ -110,6 +112,13 @@ class _Check:
     until: float
     when: str = ""
     """A label suffix for a measurement taken while the fault is not active."""
+
+    @property
+    def has_trains(self) -> bool:
+        """Whether the measurement included a bandwidth test."""
+        return any(
+            data.get("offered_bit_s") or data.get("rate_bit_s") for data in self.event["pairs"].values()
+        )
 
     def stats_by_pair(self) -> Iterator[tuple[Pair, PacketStats]]:
         """Yield each measured (sender, receiver) pair with its packet statistics."""
@@ -179,7 +188,9 @@ def _affected_pairs(
         expected = _constant_condition(index, check, pair)
         if expected is not None:
             alternative = _condition_without_fault(index, check, pair, interval.start)
-            baseline_stats, baseline_condition = _baseline(index, occurrence, pair, interval.start, end)
+            baseline_stats, baseline_condition = _baseline(
+                index, pair, interval.start, end, needs_rate=stats.rate is not None
+            )
             cases.append(MeasuredPair(pair, stats, expected, alternative, baseline_stats, baseline_condition))
     faulted_nodes = interval.units  # None if the fault applies to all its targets
     faulted_cases = [case for case in cases if faulted_nodes is None or set(case.pair) & faulted_nodes]
@@ -203,7 +214,7 @@ def _condition_without_fault(index: JournalIndex, check: _Check, pair: Pair, sta
 
 
 def _baseline(
-    index: JournalIndex, occurrence: Occurrence, pair: Pair, start: float, end: float
+    index: JournalIndex, pair: Pair, start: float, end: float, *, needs_rate: bool
 ) -> tuple[PacketStats | None, LinkCondition]:
     """Return a measurement of the pair outside the fault, and the pair's link condition at that time.
 
@@ -212,13 +223,18 @@ def _baseline(
     """
     checks_before = _checks(index, 0.0, start + 0.01)  # with a tolerance of 10 ms
     checks_after = _checks(index, end, float("inf"))
-    for check in (*reversed(checks_before), *checks_after):
-        for measured_pair, stats in check.stats_by_pair():
-            if measured_pair == pair and not stats.unreliable_reason and stats.median is not None:
-                baseline_condition = _constant_condition(index, check, pair)
-                if baseline_condition is not None:
-                    return stats, baseline_condition
-    return None, LinkCondition()
+    reliable = (
+        (stats, baseline_condition)
+        for check in (*reversed(checks_before), *checks_after)
+        for measured_pair, stats in check.stats_by_pair()
+        if measured_pair == pair and not stats.unreliable_reason and stats.median is not None
+        if (baseline_condition := _constant_condition(index, check, pair)) is not None
+    )
+    first, first_condition = next(reliable, (None, LinkCondition()))
+    if first is not None and first.rate is None and needs_rate:
+        unlimited = (stats.rate for stats, link in reliable if stats.rate and link == first_condition)
+        first = replace(first, rate=next(unlimited, None))
+    return first, first_condition
 
 
 def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Iterator[ParameterResult]:
@@ -277,7 +293,10 @@ def _finding(check: _Check, parameter: str, group: list[MeasuredPair], level: fl
     comparisons = [comparison for _, comparison in reported]
     summary = comparisons[0] if len(comparisons) == 1 else _summarize_pairs(parameter, comparisons, cases)
     evidence = _evidence(check, parameter, cases, Match(agrees, summary.seen))
-    return ParameterResult(parameter, agrees, (evidence,), why="" if is_confirmed else inconclusive_reason)
+    if is_confirmed:
+        return ParameterResult(parameter, True, (evidence,))
+    is_out_of_reach = any(comparison.is_out_of_reach for comparison in comparisons)
+    return ParameterResult(parameter, None, (evidence,), inconclusive_reason, is_out_of_reach)
 
 
 def _summarize_pairs(parameter: str, matches: list[Match], cases: list[MeasuredPair]) -> Match:
@@ -306,11 +325,16 @@ def _evidence(check: _Check, parameter: str, cases: list[MeasuredPair], match: M
 
 
 def _combine(results: list[ParameterResult]) -> tuple[bool | None, str]:
-    """Return (result, reason): False on any mismatch, True if every parameter was confirmed."""
+    """Return (result, reason): False on any mismatch, True if every parameter was confirmed.
+
+    One traffic class applies all parameters of a link, so the others vouch for a limit that is out of reach.
+    """
     if any(result.agrees is False for result in results):
         return False, ""
     # ``part`` is the link parameter. One agreeing result confirms it, even if others are inconclusive.
     confirmed = {result.part for result in results if result.agrees}
+    if confirmed:
+        confirmed |= {result.part for result in results if result.is_out_of_reach}
     unconfirmed = next((result for result in results if result.part not in confirmed), None)
     if unconfirmed is not None:
         return None, f"{LABELS.get(unconfirmed.part, unconfirmed.part)}: {unconfirmed.why}"
@@ -332,7 +356,9 @@ def _verify_heal(
     for check in _checks(index, end, float("inf"), when=" after the heal"):
         after_heal = list(_pairs_after_heal(index, check, unchecked_pairs))
         for case in after_heal:
-            del unchecked_pairs[case.pair]
+            former_limit = case.alternative.rate_bit_s if "rate_bit_s" in case.parameters else None
+            if check.has_trains or not former_limit or former_limit > MAX_TESTED_BIT_S:
+                del unchecked_pairs[case.pair]
         findings += _findings(check, after_heal)
     agrees, reason = _combine(findings)
     if agrees is False:
@@ -366,6 +392,7 @@ def _pairs_after_heal(
                 alternative=during_fault.expected,
                 base=during_fault.base,
                 base_condition=during_fault.base_condition,
+                is_after_heal=True,
             )
 
 
@@ -421,7 +448,7 @@ class LinkMeasurement(Measurement):
                 # Expect the links' present conditions. A link keeps the fault's bandwidth limit in the
                 # request, because only a burst faster than that limit can show that the limit is gone.
                 conditions_after_heal = {
-                    pair: _with_rate(phase.change.model.link(*pair), during_fault.rate_bit_s)
+                    pair: phase.change.model.link(*pair) | LinkCondition(rate_bit_s=during_fault.rate_bit_s)
                     for pair, during_fault in self._conditions[occurrence.name].items()
                 }
                 measure = partial(
@@ -505,6 +532,10 @@ class LinkMeasurement(Measurement):
         all_pairs_fit = sum(len(request.pairs) for request in half_time_requests) == len(expected)
         if not all_pairs_fit or any(request.over_s < MIN_DURATION_S for request in half_time_requests):
             return None
+        if [bool(one.trains) for one in half_time_requests] != [
+            bool(one.trains) for one in full_time_requests
+        ]:
+            return None
         # A probability, such as loss, needs many packets. Halving the time must not reduce their number.
         is_probabilistic = any(
             getattr(expected_condition, parameter)
@@ -583,6 +614,7 @@ class LinkMeasurement(Measurement):
                 count=request.count,
                 over=request.over_s,
                 rate=request.rate,
+                trains=request.trains,
                 wait=request.wait_s,
             )
         all_fit = sum(len(request.pairs) for request in batches) == len(conditions)
@@ -591,7 +623,7 @@ class LinkMeasurement(Measurement):
                 f"the links affected by '{occurrence}'" if occurrence else "links before the first fault"
             )
             self._run.missed(f"the phase is too short to measure {subject}: {max(0.0, available_s):.1f} s")
-        return all_fit
+        return all_fit and not any(request.skips_bandwidth for request in batches)
 
     def _journal_result(
         self,
@@ -618,15 +650,6 @@ class LinkMeasurement(Measurement):
             to=self._run.journalled(response["until"]),
             indirect=self._indirect.get(occurrence, []),
         )
-
-
-def _with_rate(condition: LinkCondition, rate: float | None) -> LinkCondition:
-    """Add a bandwidth limit to a condition that has none."""
-    return (
-        condition
-        if rate is None or condition.rate_bit_s is not None
-        else condition | LinkCondition(rate_bit_s=rate)
-    )
 
 
 CLAIMS = (Claim("shaped", link_claim, of=LinkCondition.key, lapses=("links",), measure=LinkMeasurement),)

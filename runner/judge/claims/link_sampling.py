@@ -16,6 +16,7 @@ from typing import Any
 
 from faults.fault import Hit
 from faults.model import LinkCondition, NetworkModel
+from runner.judge.claims.packet_stats import MAX_TESTED_BIT_S
 from runner.networks.agents.fleet import LEAD_TIME_S
 from runner.plan.changes import active_units
 from runner.plan.model import PlannedOccurrence
@@ -130,13 +131,19 @@ class Request:
     over_s: float
     rate: float | None
     wait_s: float
+    trains: int | None = None
+    """The number of pairs, counted from the first, whose bandwidth is tested. None stands for all."""
+
+    @property
+    def skips_bandwidth(self) -> bool:
+        """Whether there was no time to test a bandwidth limit."""
+        return self.rate is not None and self.trains == 0
 
     @property
     def lasts_s(self) -> float:
         """The maximum duration of the measurement."""
-        bandwidth_test_s = (
-            0.0 if self.rate is None else _bandwidth_test_s(len(self.pairs), self.rate, self.wait_s)
-        )
+        trains = len(self.pairs) if self.trains is None else self.trains
+        bandwidth_test_s = 0.0 if self.rate is None else _bandwidth_test_s(trains, self.rate, self.wait_s)
         return self.over_s + self.wait_s + bandwidth_test_s
 
     @property
@@ -156,26 +163,32 @@ def requests(
     """
     pairs_by_host_and_rate: dict[tuple[frozenset[str], float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
-        pairs_by_host_and_rate.setdefault((frozenset(map(host_of, pair)), condition.rate_bit_s), []).append(
-            pair
-        )
+        rate = condition.rate_bit_s if (condition.rate_bit_s or 0) <= MAX_TESTED_BIT_S else None
+        pairs_by_host_and_rate.setdefault((frozenset(map(host_of, pair)), rate), []).append(pair)
     planned = []
     for (hosts, rate), pairs in pairs_by_host_and_rate.items():
         max_delay_s = max(
             conditions[measured_pair].delay_s + conditions[measured_pair].jitter_s for measured_pair in pairs
         )
         wait_s = WAIT_S + 2 * max_delay_s
-        # Reserve time for the last packet to arrive and, on a limited link, for the bandwidth test.
-        bandwidth_test_s = 0.0 if rate is None else _bandwidth_test_s(len(pairs), rate, wait_s=max_delay_s)
         # Two hosts start together after a lead time, and never cut a wait for packets short.
         lead_s = 0.0 if len(hosts) == 1 else LEAD_TIME_S + (0.0 if rate is None else wait_s)
-        available_s = room_s - max_delay_s - bandwidth_test_s - lead_s
+        available_s = room_s - max_delay_s - lead_s
         # The packets per second (PPS) are limited both for each pair and for all pairs together.
         full_duration_s = max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS)
+        trains = 0
+        if rate is not None:
+            # One round of trains may shorten the stream of packets. Further rounds use only spare time.
+            round_s = _bandwidth_test_s(1, rate, wait_s=max_delay_s)
+            spare_s = max(available_s - full_duration_s, min(round_s, available_s - SHORTEST_S))
+            trains = sum(_bandwidth_test_s(n + 1, rate, max_delay_s) <= spare_s for n in range(len(pairs)))
+            available_s -= _bandwidth_test_s(trains, rate, max_delay_s)
+            if not trains and all(conditions[pair] == LinkCondition(rate_bit_s=rate) for pair in pairs):
+                continue
         duration_s = min(available_s, full_duration_s)
         count = min(PACKETS, int(MAX_PAIR_PPS * duration_s), int(MAX_TOTAL_PPS * duration_s / len(pairs)))
         if duration_s >= SHORTEST_S and count >= MIN_PACKETS:
-            planned.append(Request(tuple(pairs), count, over_s=duration_s, rate=rate, wait_s=wait_s))
+            planned.append(Request(tuple(pairs), count, duration_s, rate, wait_s, trains))
     return planned
 
 

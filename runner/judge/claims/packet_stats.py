@@ -10,7 +10,7 @@ and bandwidth by the throughput of a packet train.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from faults.model import LinkCondition
@@ -28,6 +28,10 @@ JITTER_SHARE = 0.25
 RATE_SHARE = 0.10
 RATE_FREE = 1.2
 """The factor by which throughput must exceed a bandwidth limit to show that it is absent."""
+MAX_TESTED_BIT_S = 200e6
+"""The highest bandwidth limit that test traffic tries to exceed."""
+RESIDUE = 0.25
+"""The fraction of a fault's effect up to which a deviation after the heal is the network's own noise."""
 QUEUE_S = 0.5
 """The maximum queueing delay on a bandwidth-limited link."""
 HEADER_FRACTION = 0.1
@@ -100,6 +104,7 @@ class MeasuredPair:
     """The link condition that the measurement must rule out."""
     base: PacketStats | None = None
     base_condition: LinkCondition = LinkCondition()
+    is_after_heal: bool = False
 
     @property
     def parameters(self) -> list[str]:
@@ -119,6 +124,10 @@ class Match:
     agrees: bool | None
     seen: str
     why: str = ""
+    is_out_of_reach: bool = False
+    """Whether the test traffic stayed too slow to meet a bandwidth limit, or to show its absence."""
+    residue: float = 1.0
+    """For a mismatch: where the measurement lies between the expected value (0) and the alternative (1)."""
 
 
 def condition(state: Mapping[str, Any], a: str, b: str) -> LinkCondition:
@@ -157,11 +166,27 @@ def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) 
         return Match(
             None, f"{stats.sent} packets sent", f"{stats.sent} packets are too few for a measurement"
         )
-    if part in PROBABILITIES:
-        return _compare_probability(part, case, level)
     if part == "rate_bit_s":
         return _compare_throughput(case)
-    return _compare_delay_or_jitter(part, case)
+    match = _compare_stream(part, case, level)
+    if match.agrees is not False or not case.is_after_heal:
+        return match
+    if match.residue <= RESIDUE:
+        return Match(True, match.seen)
+    still_faulted = replace(case, expected=case.alternative, alternative=case.expected)
+    if _compare_stream(part, still_faulted, level).agrees:
+        return match
+    return Match(None, match.seen, f"{match.seen} after the heal, which fits neither the fault nor its end")
+
+
+def _compare_stream(parameter: str, case: MeasuredPair, level: float) -> Match:
+    if parameter in PROBABILITIES:
+        return _compare_probability(parameter, case, level)
+    return _compare_delay_or_jitter(parameter, case)
+
+
+def _residue(measured: float, expected: float, alternative: float) -> float:
+    return (measured - expected) / (alternative - expected) if alternative != expected else 1.0
 
 
 def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CONFIDENCE) -> str:
@@ -267,7 +292,10 @@ def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Ma
         f"{100 * count / total:.3g}% of {total} packets "
         f"(confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
     )
-    return Match(low <= expected_max + NOISE_FRACTION and high >= expected_min - NOISE_FRACTION, text)
+    if low <= expected_max + NOISE_FRACTION and high >= expected_min - NOISE_FRACTION:
+        return Match(True, text)
+    _, alternative_max = _expected_fraction_range(parameter, case.alternative, case)
+    return Match(False, text, residue=_residue(count / total, expected_max, alternative_max))
 
 
 # -- delay and jitter
@@ -313,7 +341,7 @@ def _compare_delay_or_jitter(parameter: str, case: MeasuredPair) -> Match:
     else:
         text = f"{_ms(measured)} more spread between p50 and p90, ±{_ms(tolerance_s)}"
     if not expected - tolerance_s <= measured <= expected + tolerance_s + max_queueing_s:
-        return Match(False, text)
+        return Match(False, text, residue=_residue(measured, expected, alternative))
     if abs(measured - expected) >= abs(measured - alternative):
         return Match(
             None,
@@ -365,33 +393,38 @@ def _compare_throughput(case: MeasuredPair) -> Match:
     """
     stats = case.stats
     limit, former_limit = case.expected.rate_bit_s, case.alternative.rate_bit_s
+    lowest = min(rate for rate in (limit, former_limit) if rate)
     if stats.rate is None:
-        return Match(None, "no test traffic arrived", "throughput was not measured")
+        if lowest > MAX_TESTED_BIT_S:
+            reason = f"limits above {format_bit_rate(MAX_TESTED_BIT_S)} are not measured"
+            return Match(None, reason, reason, is_out_of_reach=True)
+        reason = "throughput was not measured"
+        return Match(None, reason, reason, is_out_of_reach=stats.offered is not None)
     text = f"{_bits(stats.rate)} throughput"
-    if limit is None:  # as after a heal
-        assert former_limit is not None
-        return _compare_with_former_limit(stats.rate, former_limit, text)
-    if stats.rate > (1 + RATE_SHARE) * limit:
+    if lowest != limit:  # as after a heal
+        return _compare_with_former_limit(case, stats.rate, lowest, text)
+    if stats.rate > (1 + RATE_SHARE) * lowest:
         return Match(False, text)
-    if reason := _limit_unproven_reason(case, stats.rate, limit, text):
-        return Match(None, text, reason)
+    if reason := _limit_unproven_reason(case, stats.rate, lowest, text):
+        return Match(None, text, reason, is_out_of_reach=True)
     return Match(True, text)
 
 
-def _compare_with_former_limit(rate: float, former_limit: float, rate_text: str) -> Match:
-    """Check that a measured ``rate`` (bit/s) clearly exceeds a bandwidth limit that should have been removed.
-
-    A rate above ``RATE_FREE`` times the limit confirms the removal, and one within the limit's relative
-    tolerance (``RATE_SHARE``) disproves it. ``rate_text`` describes the rate in the result.
-    """
-    if rate > RATE_FREE * former_limit:
+def _compare_with_former_limit(case: MeasuredPair, rate: float, former_limit: float, rate_text: str) -> Match:
+    """Disprove the removal of a limit only by a measurement that would have verified that limit."""
+    limit = case.expected.rate_bit_s
+    meets_present_limit = limit and not _limit_unproven_reason(case, rate, limit, rate_text)
+    if rate > RATE_FREE * former_limit or meets_present_limit:
         return Match(True, rate_text)
-    if rate <= (1 + RATE_SHARE) * former_limit:
-        return Match(False, f"only {rate_text}")
-    reason = (
-        f"{rate_text}, too close to the former limit of {format_bit_rate(former_limit)} to verify its removal"
-    )
-    return Match(None, rate_text, reason)
+    if rate > (1 + RATE_SHARE) * former_limit:
+        reason = f"{rate_text}, too close to the former limit of {_bits(former_limit)} to verify its removal"
+    else:
+        reason = _limit_unproven_reason(
+            replace(case, expected=case.alternative), rate, former_limit, rate_text
+        )
+    if reason:
+        return Match(None, rate_text, reason, is_out_of_reach=True)
+    return Match(False, f"only {rate_text}")
 
 
 def _limit_unproven_reason(case: MeasuredPair, rate: float, limit: float, rate_text: str) -> str:

@@ -70,6 +70,8 @@ class MeasurementRequest:
     wait_s: float = WAIT_S
     at: float = 0.0
     mark: int = 0
+    trains: int | None = None
+    """The number of pairs, counted from the first, whose bandwidth is tested. None stands for all."""
 
     @classmethod
     def read(cls, fields: Mapping[str, Any]) -> MeasurementRequest:
@@ -84,6 +86,7 @@ class MeasurementRequest:
             wait_s=WAIT_S if fields.get("wait") is None else float(fields["wait"]),
             at=min(float(fields.get("at") or 0.0), monotonic() + WAIT_S),
             mark=int(fields.get("mark") or 0),
+            trains=None if fields.get("trains") is None else int(fields["trains"]),
         )
         if not 1 <= len(pairs) <= MAX_PAIRS:
             raise Refused(f"measure: between 1 and {MAX_PAIRS} pairs can be measured at once")
@@ -167,7 +170,10 @@ class _Measurement:
         self._addresses = {name: sock.getsockname() for name, sock in self._socks.items()}
         for node in map(nodes.remote.__getitem__, self._remote):
             self._addresses[node.name] = node.address, node.port(self._port)
-        self._initial_drops = {name: dropped(sock) for name, sock in self._socks.items()}
+        self._initial_drops = self._stream_drops = self._drops()
+
+    def _drops(self) -> dict[str, int]:
+        return {name: dropped(sock) for name, sock in self._socks.items()}
 
     def _open(self, nodes: WatchedNodes, name: str) -> socket.socket:
         """Open a node's UDP socket, without checksums and with large buffers, and start receiving on it."""
@@ -214,6 +220,7 @@ class _Measurement:
         yield from self._send_stream()
         last_sent_at = monotonic()
         yield from self._wait_for_packets(last_sent_at + self._request.wait_s, self._all_arrived)
+        self._stream_drops = self._drops()
         if self._request.rate is not None:
             for batch in self._batches(self._request.rate):
                 yield from self._send_trains(batch, self._request.rate)
@@ -330,7 +337,7 @@ class _Measurement:
     def _batches(self, rate: float) -> list[list[Flow]]:
         """Split the flows into batches whose trains together stay within ``_MAX_TOTAL_BIT_S``."""
         size = max(1, int(_MAX_TOTAL_BIT_S / (rate * _OVERLOAD_FACTOR)))
-        flows = self._flows[: len(self._request.pairs)]
+        flows = self._flows[: len(self._request.pairs[: self._request.trains])]
         return [flows[i : i + size] for i in range(0, len(flows), size)]
 
     def _send_trains(self, flows: list[Flow], rate: float) -> Task[None]:
@@ -430,13 +437,15 @@ class _Measurement:
         if flow.b in self._remote:
             return {"sent": flow.sent, "offered_bit_s": None if flow.offered is None else round(flow.offered)}
         figures, warning = flow.statistics(self._stalls), self._warning(flow)
+        if dropped(self._socks[flow.b]) > self._stream_drops[flow.b]:  # the train was too fast to read
+            figures["rate_bit_s"] = None
         if flow.a in self._remote:
             del figures["sent"], figures["offered_bit_s"]
         return {**figures, "doubt": warning or figures["doubt"], "counts_valid": warning is None}
 
     def _warning(self, flow: Flow) -> str | None:
         """Return a message if local overload made a flow's packet counts unreliable, otherwise None."""
-        lost = dropped(self._socks[flow.b]) - self._initial_drops[flow.b]
+        lost = self._stream_drops[flow.b] - self._initial_drops[flow.b]
         if lost:
             return f"Seatrial's receive buffer at {flow.b} overflowed: {lost} probe packets were dropped"
         if flow.unsent > flow.sent:

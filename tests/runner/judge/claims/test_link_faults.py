@@ -380,3 +380,35 @@ def test_a_link_fault_that_misses_the_nodes_own_connection_is_unverified():
     fields = {"pairs": {PAIR: figures(received=281)}, "from": 12.0, "to": 14.0, "over": 2.0}
     journal.add("links_check", 14.0, trial="bad", indirect=[["n2", "n4"]], **fields)
     assert fault(journal)[0].effective is None
+
+
+@pytest.mark.parametrize(
+    ("limit", "rate", "offered"),
+    [
+        (1e9, None, None),
+        (1e9, 73e6, 73e6),
+        (1e8, 99e6, 99e6),
+        (1e8, 40e6, 15e7),
+        (1e8, 95e6, 15e7),
+        (1e8, None, 15e7),
+    ],
+)
+def test_a_limit_that_is_out_of_reach_leaves_the_result_to_the_other_parameters(limit, rate, offered):
+    train = {"rate_bit_s": rate, "offered_bit_s": offered}
+    fast, slow = figures(**train), figures(median=0.05, p90=0.05, **train)
+
+    def exit_code(during, after, **parts):
+        return fault(shaped(during, after, before=fast, rate_bit_s=limit, **parts))[1].exit_code
+
+    assert exit_code(slow, fast, delay_s=0.05) == 0
+    assert exit_code(slow, slow, delay_s=0.05) == 5
+    assert exit_code(fast, fast, delay_s=0.05) == 3
+    assert exit_code(fast, fast) == 3
+
+
+@pytest.mark.parametrize(("left", "healed"), [(0.1, True), (0.5, None), (1, False)])
+def test_only_evidence_of_the_fault_disproves_its_heal(left, healed):
+    slow, after = (figures(median=s, p90=s) for s in (0.2, 0.2 * left))
+    assert fault(shaped(slow, after, before=figures(), delay_s=0.2))[0].healed is healed
+    lossy, after = (figures(received=400 - lost) for lost in (200, int(200 * left)))
+    assert fault(shaped(lossy, after, before=figures(), loss=0.5))[0].healed is healed

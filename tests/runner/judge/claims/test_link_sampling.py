@@ -159,3 +159,10 @@ def test_the_only_pair_that_shares_a_host_is_measured_with_every_seed():
 
     for seed in range(50):
         assert chosen_pairs(halves(), halves(), seed, together) == [("n7", "n15")]
+
+
+@pytest.mark.parametrize(("rate", "room", "trains"), [(1e8, 60, 4), (1e8, 2, 1), (1e8, 0.8, 0), (1e9, 60, 0)])
+def test_a_bandwidth_test_never_crowds_out_the_other_measurements(rate, room, trains):
+    conditions = {(a, "n11"): LinkCondition(delay_s=0.05, rate_bit_s=rate) for a in LEFT[:4]}
+    (one,) = requests(conditions, room, one_host)
+    assert (len(one.pairs), one.trains) == (4, trains)
