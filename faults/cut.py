@@ -8,6 +8,7 @@ from typing import Annotated
 from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 
 from faults.conditions.ports import Port, PortCut
+from faults.conditions.rejections import Rejection
 from faults.fault import Hit
 from faults.fields import as_list, format_value, problem
 from faults.link_selection import LinkSetFault, check_sets
@@ -51,6 +52,11 @@ class Cut(LinkSetFault, kind="cut"):
     """Port numbers or names to block: packets to these ports of the receiver, or from these ports of the
     sender. Other traffic passes, so the nodes still count as reachable. Default: all ports.
     """
+    reject: bool = False
+    """Whether to answer blocked packets as a rejecting firewall does, with a TCP RST or an ICMP "port
+    unreachable", instead of dropping them silently. An open connection breaks when it next sends. Where cuts
+    overlap, rejecting takes precedence.
+    """
 
     @model_validator(mode="after")
     def _one_form(self) -> Cut:
@@ -64,6 +70,8 @@ class Cut(LinkSetFault, kind="cut"):
                 model = model.with_cut(sources, targets)
             else:
                 model = model.with_links(sources, targets, PortCut.of(self.ports))
+            if self.reject:
+                model = model.with_links(sources, targets, Rejection(PortCut.of(self.ports or ()).ports))
         return model
 
     def blocked_ports(self) -> tuple[Port, ...]:
@@ -72,4 +80,6 @@ class Cut(LinkSetFault, kind="cut"):
 
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are dropped, on ``ports`` if they are given."""
-        return frozenset({"cut" if self.ports is None else "port_cut"})
+        return frozenset(
+            {"cut" if self.ports is None else "port_cut", *(["rejected"] if self.reject else [])}
+        )

@@ -256,6 +256,10 @@ class Fault(Values):
         """Return the ports that the fault blocks between its two sides."""
         return ()
 
+    def shaped_ports(self) -> Sequence[int | str]:
+        """Return the ports to which the fault limits its traffic shaping."""
+        return ()
+
     def added_delay_s(self) -> float:
         """Return the longest delay that the fault adds to a link."""
         return 0.0

@@ -6,10 +6,12 @@ from collections.abc import Sequence
 
 from pydantic import model_validator
 
+from faults.conditions.ports import Port, PortCut
+from faults.cut import PortsField
 from faults.fault import ChoiceError, Chosen, Hit, Pool, Unit
 from faults.fields import Targets
 from faults.link_selection import Links, LinkSetFault, check_sets
-from faults.model import NetworkModel
+from faults.model import LinkCondition, NetworkModel
 from faults.select import describe, select
 from faults.traffic_shaping import Shape, check_shape
 
@@ -30,6 +32,11 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
     sends on it.
 
     A step whose values are all zero injects nothing, and ``plan`` warns about it. Sweeps use it as a control.
+    """
+
+    ports: PortsField | None = None
+    """Port numbers or names to shape: packets to these ports of the receiver, or from these ports of the
+    sender. They get a queue of their own, so they share no ``rate`` with other traffic. Default: all ports.
     """
 
     @model_validator(mode="after")
@@ -65,6 +72,15 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         """
         return chosen.targets if self._selects_by_nodes() else super().units(chosen)
 
+    def condition(self) -> LinkCondition:
+        """Convert the fields to the model's link condition."""
+        shaping, ports = super().condition(), self.shaped_ports()
+        return LinkCondition(at_ports=((ports, shaping),)) if ports and shaping else shaping
+
+    def shaped_ports(self) -> tuple[Port, ...]:
+        """Return ``ports`` in a canonical order."""
+        return PortCut.of(self.ports or ()).ports
+
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Add the traffic shaping to the active links."""
         condition = self.condition()
@@ -99,7 +115,7 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
 
     def added_delay_s(self) -> float:
         """Return the delay plus the jitter."""
-        return self.condition().delay_s + self.condition().jitter_s
+        return super().condition().delay_s + super().condition().jitter_s
 
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are shaped as specified, unless every setting is zero."""

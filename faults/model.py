@@ -20,6 +20,7 @@ from faults.conditions.cuts import LinkCut
 from faults.conditions.dns import DnsFailure
 from faults.conditions.limits import ResourceLimits
 from faults.conditions.links import SHAPES, LinkCondition
+from faults.conditions.rejections import Rejection
 from faults.conditions.status import NodeStatus, Status
 from faults.conditions.versions import Version
 from faults.node_blocks import bits, closure, group_by_cuts, group_by_links, mask
@@ -425,10 +426,10 @@ def _block_components(block_indexes: Sequence[int], cut_rows: Sequence[int]) -> 
 
 
 def _effective_conditions(conditions: list[OnLinks]) -> tuple[OnLinks, ...]:
-    """Combine a link's conditions by kind. A cut hides all other conditions."""
+    """Combine a link's conditions by kind. A cut hides all others, except a rejection."""
     by_kind: dict[str, list[OnLinks]] = {}
     for condition in conditions:
         by_kind.setdefault(condition.key, []).append(condition)
     if LinkCut.key in by_kind:
-        return (LinkCut(),)
+        by_kind = {key: by_kind[key] for key in by_kind.keys() & {LinkCut.key, Rejection.key}}
     return tuple(_combine(by_kind[key]) for key in sorted(by_kind))

@@ -20,6 +20,7 @@ from pydantic import (
 from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import CoreSchema
 
+from faults.conditions.rejections import Rejection
 from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, in_order
 from faults.fields import (
     AMOUNT,
@@ -146,6 +147,11 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     """
     graph: str | None = None
     """Graph that the shape ``min_cut`` splits. Default: ``overlay``."""
+    reject: bool = False
+    """Whether to answer blocked packets as a rejecting firewall does, with a TCP RST or an ICMP "port
+    unreachable", instead of dropping them silently. An open connection breaks when it next sends. Where cuts
+    overlap, rejecting takes precedence.
+    """
 
     @model_validator(mode="after")
     def _one_form(self) -> Partition:
@@ -366,6 +372,12 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         ``hit.units`` is set while only some nodes are active, as during a gradual onset or heal. The reverse
         direction is then cut explicitly, because the nodes at the other end may be inactive.
         """
+        if self.reject:
+            for rule in self._cut(NetworkModel(model.nodes), hit).rules:
+                model = model.with_links(rule.sources, rule.targets, Rejection())
+        return self._cut(model, hit)
+
+    def _cut(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         sides = hit.chosen.sides
         if RING in sides:
             return _cut_ring(model, hit.chosen.participants.split(sides[RING]), hit)
@@ -408,7 +420,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
 
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are dropped."""
-        return frozenset({"cut"})
+        return frozenset({"cut", "rejected"} if self.reject else {"cut"})
 
 
 def _side_by_node(sides: Mapping[str, Sequence[str]]) -> dict[str, str]:

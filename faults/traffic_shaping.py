@@ -91,5 +91,5 @@ def check_shape(shape: Shape) -> None:
                 jitter=str(shape.jitter),
                 delay=str(shape.delay),
             )
-    if shape.reorder is not None and shape.reorder.value and not shape.condition().delay_s:
+    if shape.reorder is not None and shape.reorder.value and not shape.condition().at_worst().delay_s:
         raise problem("reorder", "'reorder' lets some packets skip the delay: give 'delay' as well")

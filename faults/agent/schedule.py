@@ -27,7 +27,7 @@ class Change(NamedTuple):
 
 _RESEND_TOLERANCE_S = 0.5
 """Tolerance for the time of a resent change, which shifts as the host's clock offset is refined."""
-OF_LINKS = ("cuts", "port_cuts", "links")
+OF_LINKS = ("cuts", "port_cuts", "rejects", "links")
 """State sections that describe links between blocks of nodes. All others are keyed by node."""
 
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass, fields
-from typing import ClassVar
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, fields, replace
+from typing import Any, ClassVar
 
 from faults.conditions.condition import OnLinks
+from faults.conditions.ports import Port
 
 
 @dataclass(frozen=True)
@@ -15,7 +16,8 @@ class LinkCondition(OnLinks, key="links"):
 
     The one-way latency is uniform in ``delay_s`` ± ``jitter_s``. ``loss``, ``duplicate``, ``reorder`` (skip
     the delay) and ``corrupt`` (flip one bit) are per-packet probabilities, 0..1. ``rate_bit_s`` is the
-    bandwidth limit, or None for unlimited.
+    bandwidth limit, or None for unlimited. ``at_ports`` adds conditions for the packets to certain ports of
+    the receiver, or from those ports of the sender.
     """
 
     pairs: ClassVar[str] = "shaped"
@@ -28,6 +30,7 @@ class LinkCondition(OnLinks, key="links"):
     reorder: float = 0.0
     corrupt: float = 0.0
     rate_bit_s: float | None = None
+    at_ports: tuple[tuple[tuple[Port, ...], LinkCondition], ...] = ()
 
     def __or__(self, other: LinkCondition) -> LinkCondition:
         """Add delays and jitters, combine probabilities as independent, and take the lower bandwidth."""
@@ -40,20 +43,35 @@ class LinkCondition(OnLinks, key="links"):
             reorder=_either(self.reorder, other.reorder),
             corrupt=_either(self.corrupt, other.corrupt),
             rate_bit_s=min(rates) if rates else None,
+            at_ports=tuple(sorted((*self.at_ports, *other.at_ports), key=repr)),
         )
 
-    def describe(self) -> dict[str, float]:
+    def at_port(self, references: Collection[Port]) -> LinkCondition:
+        """Return the shaping of the port with this number and these names; without any, of other traffic."""
+        combined = replace(self, at_ports=()) if self.at_ports else self
+        for ports, added in self.at_ports:
+            if any(port in references for port in ports):
+                combined |= added
+        return combined
+
+    def at_worst(self) -> LinkCondition:
+        """Return a bound on the shaping of any port."""
+        return self.at_port([port for ports, _ in self.at_ports for port in ports])
+
+    def describe(self) -> dict[str, Any]:
         """Serialise the parameters that have an effect."""
         parts = {name: getattr(self, name) for name in SHAPES}
+        parts["at_ports"] = [[list(ports), added.describe()] for ports, added in self.at_ports]
         return {name: value for name, value in parts.items() if value}
 
     @classmethod
-    def read(cls, data: Mapping[str, float]) -> LinkCondition:
+    def read(cls, data: Mapping[str, Any]) -> LinkCondition:
         """Rebuild the traffic shaping from its serialised form (see ``describe``)."""
-        return cls(**data)
+        at_ports = tuple((tuple(ports), cls.read(added)) for ports, added in data.get("at_ports", ()))
+        return cls(**{**data, "at_ports": at_ports})
 
 
-SHAPES = tuple(f.name for f in fields(LinkCondition))
+SHAPES = tuple(f.name for f in fields(LinkCondition) if f.name != "at_ports")
 """The field names of a link condition."""
 
 

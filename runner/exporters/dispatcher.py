@@ -24,6 +24,7 @@ MEASUREMENTS = frozenset(
             "dns_dropped",
             "traffic",
             "reset_check",
+            "rejected",
             "log_read",
             "watched",
             "found",

@@ -26,6 +26,7 @@ LATE_FRACTION, LATE_MIN_S = 0.25, 2.0
 """A fault with a fixed end may lose this fraction of its duration, or at least this time."""
 NEAR_LIMIT = 0.9
 """The fraction of a memory limit from which a node counts as constrained by it."""
+_USED_PORT = "set 'ports' to a port that the nodes use, or lengthen the fault"
 CHECK_LOAD = "reduce the load on the hosts, and repeat the run"
 
 EffectCheck = Callable[[JournalIndex, Occurrence], str]
@@ -132,6 +133,12 @@ def _ports(index: JournalIndex, occurrence: Occurrence) -> str:
     return problem or "no node used the blocked ports across the cut"
 
 
+def _shaped_ports(index: JournalIndex, occurrence: Occurrence) -> str:
+    has_ports = any(check.get("port") and check["trial"] == occurrence.name for check in index.links)
+    senders, problem = _senders(index, occurrence)
+    return (problem or "no node used the shaped ports on these links") if has_ports and not senders else ""
+
+
 def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
     """Require that each twin kept running and sent traffic. Return the problem, or an empty string."""
     # The twins (the duplicates of the nodes) are the targets on side "b" of the partition.
@@ -219,7 +226,8 @@ def _owns_other_limit(index: JournalIndex, occurrence: Occurrence, node: str) ->
 
 
 _CHECKS: Mapping[str, tuple[EffectCheck, str]] = {
-    "port_cut": (_ports, "set 'ports' to a port that the nodes use, or lengthen the fault"),
+    "port_cut": (_ports, _USED_PORT),
+    "shaped": (_shaped_ports, _USED_PORT),
     "twins": (_twins, "give the spare peers on its side, and disable its double-sign protection"),
     "dns": (_dns, "list names that the nodes query in 'fail', or restart the nodes during the fault"),
     "starved": (_memory, "lower 'memory', or add a workload"),

@@ -171,8 +171,7 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
     if healed and (lost := _lost_nodes(index, occurrence)):
         healed = None
         heal_problem = _unreachable_reason(index, occurrence, float("inf")) or _describe_unreachable(lost)
-    reason = (heal_problem or reason) if healed is False and effective is None else (reason or heal_problem)
-    return Proof(occurrence, verified, effective, healed, reason, ended_by, evidence, remedy)
+    return Proof(occurrence, verified, effective, healed, reason or heal_problem, ended_by, evidence, remedy)
 
 
 def _until_lost(

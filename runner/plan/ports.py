@@ -19,21 +19,25 @@ def ports_of(plan: Plan) -> dict[str, Mapping[str, int]]:
 
 
 def port_errors(plan: Plan, occurrence: PlannedOccurrence) -> Iterator[str]:
-    """Yield an error for each port that a fault is meant to block, but cannot.
+    """Yield an error for each port that a fault is meant to block or shape, but cannot.
 
     A port number cannot be blocked if Seatrial reserves it. A port name, such as ``p2p``, cannot be blocked
     on a link if neither of the link's two nodes defines that name.
     """
-    if not (blocked := occurrence.fault.blocked_ports()):
+    verb = "blocked" if occurrence.fault.blocked_ports() else "shaped"
+    if not (blocked := occurrence.fault.blocked_ports() or occurrence.fault.shaped_ports()):
         return
     ports = ports_of(plan)
     for port in blocked:
         if port in RESERVED_PORTS:
-            yield f"port {port} cannot be blocked individually: Seatrial uses it to monitor links"
+            yield f"port {port} cannot be {verb} individually: Seatrial uses it to monitor links"
         if not isinstance(port, str):
             continue
         # The fault affects the links between two sides. Find a link whose two ends both lack the port.
-        first_side, second_side = occurrence.chosen.sides.values()
+        first_side, second_side = occurrence.chosen.sides.values() or (
+            occurrence.chosen.targets,
+            tuple(ports),
+        )
         first_without_port = [node for node in first_side if port not in ports.get(node, {})]
         second_without_port = [node for node in second_side if port not in ports.get(node, {})]
         pair = next(((a, b) for a in first_without_port for b in second_without_port if a != b), None)

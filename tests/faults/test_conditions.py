@@ -12,6 +12,7 @@ from faults.conditions.dns import DnsFailure
 from faults.conditions.limits import ResourceLimits
 from faults.conditions.links import LinkCondition
 from faults.conditions.ports import PortCut
+from faults.conditions.rejections import Rejection
 from faults.conditions.status import NodeStatus, Status
 from faults.conditions.syscalls import SyscallRule, SyscallRules
 from faults.conditions.versions import Version
@@ -30,11 +31,12 @@ SAMPLES = (
     DnsFailure(frozenset({"b.example", "a.example"})),
     Version("v2"),
     PortCut.of([26657, "p2p"]),
+    Rejection(("p2p",)),
     SyscallRules(frozenset({SyscallRule("kill", nth=2)})),
 )
 """One condition of each kind, with every field set."""
 
-FOLDERS = {"port_cuts": "cuts"}
+FOLDERS = {"port_cuts": "cuts", "rejects": "cuts"}
 """Where it is not called as the kind: one transaction cuts links and ports."""
 OF_PROCESSES = {"status", "clocks", "versions"}
 """What hosts do to the processes themselves has its place in the agent's timeline, and no folder."""
@@ -67,6 +69,7 @@ def test_journal_format_of_all_condition_kinds_is_unchanged():
         '"frozen_since": 9.0}}, "limits": {"n1": {"cpu": 0.2, "disk_full": true}}, '
         '"dns": {"n1": ["a.example", "b.example"]}, "versions": {"n1": "v2"}, '
         '"port_cuts": {"blocks": [["n1"], ["n2"]], "cut": [[0, 1, ["p2p", 26657]]]}, '
+        '"rejects": {"blocks": [["n1"], ["n2"]], "cut": [[0, 1, {"ports": ["p2p"]}]]}, '
         '"syscalls": {"n1": [{"do": "kill", "call": "fsync", "files": "*", "nth": 2, "delay_s": 0.0, '
         '"id": 0.0, "text": ""}]}}'
     )

@@ -69,6 +69,12 @@ class LeasedTable:
         self._generation = self.nft.generation()
         self.damaged = None
 
+    def extend(self, commands: Sequence[bytes]) -> None:
+        """Add sets and rules to the intact table."""
+        self.nft.commit(commands)
+        self._rules = self.nft.rules(self._name, family=FAMILY)
+        self._generation += 1
+
     def replace(self, batch: bytes) -> None:
         """Commit a prepared update of the sets. Raises FileNotFoundError if the table is gone."""
         self.nft.commit_prepared(batch)

@@ -144,11 +144,11 @@ def new_set(
     return _command(_NEWSET, CREATE, body, family)
 
 
-def rule(of: str, chain: str, *expressions: bytes, family: int = NFPROTO_IPV4) -> bytes:
-    """Build the command that appends a rule to a chain of the table ``of``."""
+def rule(of: str, chain: str, *expressions: bytes, family: int = NFPROTO_IPV4, first: bool = False) -> bytes:
+    """Build the command that adds a rule to a chain of the table ``of``, as its last or ``first``."""
     # NFTA_RULE_: TABLE (1), CHAIN (2), EXPRESSIONS (4).
     body = attr(1, text(of)) + attr(2, text(chain)) + nest(4, *expressions)
-    return _command(_NEWRULE, CREATE | 0x800, body, family)  # 0x800 is NLM_F_APPEND
+    return _command(_NEWRULE, CREATE if first else CREATE | 0x800, body, family)  # 0x800 is NLM_F_APPEND
 
 
 def _expression(name: str, *parts: bytes) -> bytes:
@@ -271,6 +271,17 @@ def verdict(code: int) -> bytes:
     """Encode the expression that ends a rule with a verdict: ACCEPT or DROP."""
     # NFTA_IMMEDIATE_: DREG (1) and DATA (2), which holds a verdict (2) with its code (1).
     return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, attr(1, _be32(code)))))
+
+
+def reject_with_reset() -> bytes:
+    """Encode the expression that drops a TCP segment and answers it with an RST."""
+    return _expression("reject", attr(1, _be32(1)))  # NFTA_REJECT_TYPE: TCP_RST
+
+
+def reject_with_icmp(family: int) -> bytes:
+    """Encode the expression that drops a packet and answers "port unreachable", in an ip or inet table."""
+    kind, code = (2, 1) if family == NFPROTO_INET else (0, 3)  # ICMPX_UNREACH, or ICMP_UNREACH
+    return _expression("reject", attr(1, _be32(kind)), attr(2, bytes([code])))
 
 
 def go_to(chain: str) -> bytes:

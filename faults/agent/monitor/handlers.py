@@ -27,6 +27,7 @@ from faults.agent.monitor.probes.link_measurement import MeasurementRequest as M
 from faults.agent.monitor.probes.link_measurement import Measurer
 from faults.agent.monitor.probes.port_routes import read_routes
 from faults.agent.monitor.probes.reachability_scan import WAIT_S, ReachabilityScanner
+from faults.agent.monitor.probes.rejection import probe_rejection
 from faults.agent.monitor.probes.route_survey import RouteSurvey
 from faults.agent.monitor.probes.tcp_connect import probe
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
@@ -90,6 +91,7 @@ class Monitor:
             "called": self._do_called,
             "forward": self._do_forward,
             "probe": self._do_probe,
+            "rejection": self._do_rejection,
             "measure": self._do_measure,
             "resolve": self._do_resolve,
             "silence": self._do_silence,
@@ -372,6 +374,13 @@ class Monitor:
         node = self._nodes.get(str(fields["node"]))
         port = int(request.number("port", default=0, least=1, most=65535))
         probe(self._loop, self._nodes, node, (target, port), timeout, request.ok)
+
+    def _do_rejection(self, request: Request) -> None:
+        fields = request.fields
+        pair = str(fields["node"]), str(fields["to"])
+        port = None if fields.get("port") is None else read_port_references([fields["port"]])[0]
+        route = read_routes([[*pair, socket.IPPROTO_TCP, fields.get("routed") or ()]])[pair]
+        self._loop.task(probe_rejection(self._nodes, pair, port, route.targets), request.ok, request.failed)
 
     def _do_measure(self, request: Request) -> None:
         """Measure the loss, latency and bandwidth of links, and reply when the measurement has ended."""

@@ -108,7 +108,10 @@ def _can_measure_links(plan: Plan, occurrence: PlannedOccurrence, predicted: Seq
         """Return whether a phase has no cut or other link fault, and is long enough for a measurement."""
         _, cuts = phase.model.cut_blocks()
         _, conditions = phase.model.on_links(LinkCondition)
-        delay_s = max((link.delay_s + link.jitter_s for link in conditions.values()), default=0.0)
+        delay_s = max(
+            (link.delay_s + link.jitter_s for link in map(LinkCondition.at_worst, conditions.values())),
+            default=0.0,
+        )
         needed_s = SETTLE_S + LINK_PROBES_S + delay_s + BEFORE_END_S
         return not cuts and others.isdisjoint(phase.active) and _length_s(phase) >= needed_s
 

@@ -14,7 +14,14 @@ from typing import Any
 
 from faults.model import SHAPES, LinkCondition, NetworkModel
 from runner.judge.claims.claim import Claim
-from runner.judge.claims.link_sampling import MAX_BASELINE_PAIRS, Request, chosen_pairs, own_effect, requests
+from runner.judge.claims.link_sampling import (
+    MAX_BASELINE_PAIRS,
+    ProbedPort,
+    Request,
+    chosen_pairs,
+    own_effect,
+    requests,
+)
 from runner.judge.claims.measurement import (
     BEFORE_END_S,
     SETTLE_S,
@@ -163,7 +170,8 @@ def _constant_condition(index: JournalIndex, check: _Check, pair: Pair) -> LinkC
     times = (check.since, *change_times)
     if any(index.model_timeline.is_cut(t, *pair) for t in times):
         return None
-    conditions = {condition(index.model_timeline.state(t), *pair) for t in times}
+    probed = ProbedPort(check.event.get("port"), check.event.get("port_names", {}))
+    conditions = {probed.met(condition(index.model_timeline.state(t), *pair), pair) for t in times}
     return conditions.pop() if len(conditions) == 1 else None
 
 
@@ -191,7 +199,17 @@ def _affected_pairs(
             baseline_stats, baseline_condition = _baseline(
                 index, pair, interval.start, end, needs_rate=stats.rate is not None
             )
-            cases.append(MeasuredPair(pair, stats, expected, alternative, baseline_stats, baseline_condition))
+            cases.append(
+                MeasuredPair(
+                    pair,
+                    stats,
+                    expected,
+                    alternative,
+                    baseline_stats,
+                    baseline_condition,
+                    port=check.event.get("port"),
+                )
+            )
     faulted_nodes = interval.units  # None if the fault applies to all its targets
     faulted_cases = [case for case in cases if faulted_nodes is None or set(case.pair) & faulted_nodes]
     for case in faulted_cases or cases:
@@ -210,7 +228,7 @@ def _condition_without_fault(index: JournalIndex, check: _Check, pair: Pair, sta
         parameters = {name: value for name, value in journaled.items() if name in SHAPES}
         return LinkCondition(**parameters)
     state_before_fault = index.model_timeline.state(start - 0.01)
-    return condition(state_before_fault, *pair)
+    return condition(state_before_fault, *pair).at_port(())
 
 
 def _baseline(
@@ -312,6 +330,8 @@ def _evidence(check: _Check, parameter: str, cases: list[MeasuredPair], match: M
     """Build the evidence entry for one link parameter, measured on these pairs."""
     links = [f"{sender}→{receiver}" for sender, receiver in (case.pair for case in cases)]
     pairs = names(links, most=4)
+    if port := check.event.get("port"):
+        pairs += f" at port {port}"
     # ``by`` names the mechanism that shaped the links.
     method = f", by {check.event['by']}" if check.event.get("by") else ""
     expected = format_parameter(parameter, cases[0].expected)  # the same for all these pairs
@@ -381,7 +401,7 @@ def _pairs_after_heal(
     """
     for pair, stats in check.stats_by_pair():
         during_fault = faulted_pairs.get(pair)
-        if during_fault is None:
+        if during_fault is None or during_fault.port != check.event.get("port"):
             continue
         expected = _constant_condition(index, check, pair)
         if expected is not None and expected != during_fault.expected:
@@ -407,6 +427,7 @@ class LinkMeasurement(Measurement):
         """Conditions by pair, for each occurrence that is active or awaits its heal check."""
         self._last_measured_states: dict[str, dict[Pair, tuple[LinkCondition, bool]]] = {}
         """Per occurrence and pair: the condition at the last measurement, and whether it was cut."""
+        self._ports: dict[str, ProbedPort] = {}
         self._indirect: dict[str, list[Pair]] = {}
         """Per occurrence: the pairs that it affects, but whose own connection it cannot fully shape."""
 
@@ -415,6 +436,7 @@ class LinkMeasurement(Measurement):
         for occurrence in occurrences:
             self._conditions.pop(occurrence, None)
             self._last_measured_states.pop(occurrence, None)
+            self._ports.pop(occurrence, None)
             self._indirect.pop(occurrence, None)
 
     def before(self, plan: Plan, occurrences: Sequence[PlannedOccurrence], room_s: float) -> None:
@@ -427,7 +449,7 @@ class LinkMeasurement(Measurement):
             for t in future_activations(occurrence, self._run.timeline()):
                 model = model_at(plan, t)
                 affected = self._pairs(occurrence, model, t)
-                pairs |= {pair: model.link(*pair) for pair in affected if pair not in pairs}
+                pairs |= {pair: model.link(*pair).at_worst() for pair in affected if pair not in pairs}
         if pairs:
             baseline_conditions = dict(list(pairs.items())[:MAX_BASELINE_PAIRS])
             # A baseline belongs to no fault occurrence, so the name is empty.
@@ -447,8 +469,10 @@ class LinkMeasurement(Measurement):
             elif self._conditions.get(occurrence.name):  # the fault is inactive and awaits its heal check
                 # Expect the links' present conditions. A link keeps the fault's bandwidth limit in the
                 # request, because only a burst faster than that limit can show that the limit is gone.
+                probed = self._ports[occurrence.name]
                 conditions_after_heal = {
-                    pair: phase.change.model.link(*pair) | LinkCondition(rate_bit_s=during_fault.rate_bit_s)
+                    pair: probed.met(phase.change.model.link(*pair), pair)
+                    | LinkCondition(rate_bit_s=during_fault.rate_bit_s)
                     for pair, during_fault in self._conditions[occurrence.name].items()
                 }
                 measure = partial(
@@ -469,10 +493,11 @@ class LinkMeasurement(Measurement):
         model, at_s = phase.change.model, phase.change.at_s
         available_s, until = phase.available_s, phase.until_s
         pairs = self._pairs(occurrence, model, at_s)
-        expected = {pair: model.link(*pair) for pair in pairs}
+        probed = self._ports[occurrence.name] = ProbedPort.of(phase.plan, occurrence)
+        expected = probed.conditions(model, pairs)
         other_faults = [other for other in phase.plan.occurrences if other.name != occurrence.name]
         model_without_fault = model_at(phase.plan, at_s, among=other_faults)
-        conditions_without_fault = {pair: model_without_fault.link(*pair) for pair in pairs}
+        conditions_without_fault = probed.conditions(model_without_fault, pairs)
         self._conditions.setdefault(occurrence.name, {}).update(expected)  # kept for the heal check
 
         # Measure a second time only if the fault ends with this phase.
@@ -602,10 +627,11 @@ class LinkMeasurement(Measurement):
         ``occurrence``, for the journal. If a request fails, the next phase measures the links again.
         """
         batches = requests(conditions, available_s, self._run.fleet.host_of)
+        probed = self._ports.get(occurrence, ProbedPort())
         for request in batches:
             self._run.ask(
                 "measure",
-                partial(self._journal_result, occurrence, request, without),
+                partial(self._journal_result, occurrence, request, probed, without),
                 # On failure, forget what was measured, so that the next phase sees the links as changed.
                 otherwise=lambda: self._last_measured_states.update({occurrence: {}}),
                 eye=True,  # send it to the agent's monitor process
@@ -615,6 +641,7 @@ class LinkMeasurement(Measurement):
                 over=request.over_s,
                 rate=request.rate,
                 trains=request.trains,
+                port=probed.port,
                 wait=request.wait_s,
             )
         all_fit = sum(len(request.pairs) for request in batches) == len(conditions)
@@ -629,6 +656,7 @@ class LinkMeasurement(Measurement):
         self,
         occurrence: str,
         request: Request,
+        probed: ProbedPort,
         without: Mapping[Pair, LinkCondition],
         response: Mapping[str, Any],
     ) -> None:
@@ -649,6 +677,8 @@ class LinkMeasurement(Measurement):
             **since(self._run.journalled(response["at"])),
             to=self._run.journalled(response["until"]),
             indirect=self._indirect.get(occurrence, []),
+            port=probed.port,
+            port_names={n: probed.names[n] for pair in request.pairs for n in pair if n in probed.names},
         )
 
 

@@ -8,18 +8,20 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice, product
 from typing import Any
 
+from faults.agent.ports import Port, number_of
 from faults.fault import Hit
 from faults.model import LinkCondition, NetworkModel
 from runner.judge.claims.packet_stats import MAX_TESTED_BIT_S
 from runner.networks.agents.fleet import LEAD_TIME_S
 from runner.plan.changes import active_units
-from runner.plan.model import PlannedOccurrence
+from runner.plan.model import Plan, PlannedOccurrence
+from runner.plan.ports import ports_of
 
 Pair = tuple[str, str]
 
@@ -44,6 +46,34 @@ FALSE_ALARM = 1e-6
 MAX_LOSS_RUN = 200
 QUEUE_S, QUEUE_LOSS_RUN = 0.5, 20
 """Allowances for a saturated bandwidth limit: queueing delay and consecutive drops."""
+
+
+@dataclass(frozen=True)
+class ProbedPort:
+    """The port at which a link fault is measured, if any, with its number and names at each node."""
+
+    port: Port | None = None
+    names: Mapping[str, Sequence[Port]] = field(default_factory=dict)
+
+    @classmethod
+    def of(cls, plan: Plan, occurrence: PlannedOccurrence) -> ProbedPort:
+        """Choose the first of the fault's ports."""
+        if not (ports := occurrence.fault.shaped_ports()):
+            return cls()
+        names: dict[str, list[Port]] = {
+            node: [number, *(name for name in declared if declared[name] == number)]
+            for node, declared in ports_of(plan).items()
+            if (number := number_of(declared, ports[0]))
+        }
+        return cls(ports[0], names)
+
+    def met(self, link: LinkCondition, pair: Pair) -> LinkCondition:
+        """Return the shaping of the probes, which use the sender's port or else the receiver's."""
+        return link.at_port(self.names.get(pair[0]) or self.names.get(pair[1], ()))
+
+    def conditions(self, model: NetworkModel, pairs: Iterable[Pair]) -> dict[Pair, LinkCondition]:
+        """Return the shaping of the probes of each pair."""
+        return {pair: self.met(model.link(*pair), pair) for pair in pairs}
 
 
 def own_effect(occurrence: PlannedOccurrence, names: Iterable[str], t: float) -> NetworkModel:
@@ -258,7 +288,8 @@ def _block_tolerances(
     model_blocks, conditions = model.on_links(LinkCondition)
     model_block_of = {node: i for i, members in enumerate(model_blocks) for node in members}
     by_model_link = {
-        link: (_longest_transit_s(condition), _loss_run(condition)) for link, condition in conditions.items()
+        link: (_longest_transit_s(condition.at_worst()), _loss_run(condition.at_worst()))
+        for link, condition in conditions.items()
     }
     containing_block = [model_block_of[block[0]] for block in blocks]
     by_link = {}

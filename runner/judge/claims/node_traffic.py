@@ -1,4 +1,4 @@
-"""Measurement of the nodes' own traffic, where a fault has no effect without it: blocked ports and twins."""
+"""Measurement of the nodes' own traffic, where a fault has no effect without it: single ports and twins."""
 
 from __future__ import annotations
 
@@ -8,12 +8,15 @@ from functools import partial
 from typing import Any
 
 from faults.conditions.ports import PortCut
+from faults.model import LinkCondition
+from runner.judge.claims.link_sampling import own_effect
 from runner.judge.claims.measurement import Measurement, Phase, Schedule
 from runner.plan.model import PlannedOccurrence
 from runner.records.events.evidence import TrafficEvent
 from runner.records.events.writing import emit
 
 POLL_S = 0.5
+AHEAD_S = 0.25
 
 
 @dataclass
@@ -41,9 +44,31 @@ class TrafficMeasurement(Measurement):
     def __init__(self, schedule: Schedule) -> None:
         super().__init__(schedule)
         self._searches: dict[str, _Search] = {}
+        self._foreseen: dict[str, float] = {}
+        self._connected_before: dict[str, Collection[str]] = {}
+
+    def foresee(self, occurrence: PlannedOccurrence) -> None:
+        """List the connections at a port just before it rejects, because that can end them for good."""
+        is_new = self._foreseen.get(occurrence.name) != occurrence.start_s
+        if is_new and {"rejected", "port_cut"} <= occurrence.fault.claims():
+            self._foreseen[occurrence.name] = occurrence.start_s
+            self._run.ahead(occurrence.start_s - AHEAD_S, partial(self._list_before, occurrence))
+
+    def _list_before(self, occurrence: PlannedOccurrence) -> None:
+        key = f"before {occurrence.name}"
+
+        def received(reply: Mapping[str, Any]) -> None:
+            self._connected_before[occurrence.name] = reply.get("senders", ())
+            self._run.ask("traffic", lambda _: None, eye=True, key=key, of=None)
+
+        links = own_effect(occurrence, self._run.names, occurrence.start_s).describe().get(PortCut.key)
+        self._run.ask("traffic", received, eye=True, key=key, of=links)
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Stop searching for the traffic of these fault occurrences."""
+        for occurrence in occurrences:
+            self._foreseen.pop(occurrence, None)
+            self._connected_before.pop(occurrence, None)
         for occurrence in self._searches.keys() & set(occurrences):
             self._finish(self._searches.pop(occurrence))
 
@@ -89,7 +114,10 @@ class TrafficMeasurement(Measurement):
         traffic, or any node if none is required.
         """
         search.is_pending = False
-        new_senders = set(reply.get("senders", ())) - search.senders
+        new_senders = {
+            *reply.get("senders", ()),
+            *self._connected_before.pop(search.occurrence, ()),
+        } - search.senders
         errors = reply.get("errors")
         search.senders |= new_senders
         if new_senders:
@@ -124,4 +152,9 @@ def _links(phase: Phase, occurrence: PlannedOccurrence) -> tuple[Mapping[str, An
         return {"blocks": [senders, receivers], "cut": [[0, 1]]}, frozenset(senders)
     if "port_cut" in occurrence.fault.claims():
         return phase.state_of(occurrence).get(PortCut.key), frozenset()
+    if ports := occurrence.fault.shaped_ports():
+        effect = own_effect(occurrence, phase.change.model.nodes, phase.change.at_s)
+        if links := effect.describe().get(LinkCondition.key):
+            rows = [[i, j, list(ports)] for i, j, _ in links[LinkCondition.pairs]]
+            return {"blocks": links["blocks"], "cut": rows}, frozenset()
     return None, frozenset()

@@ -105,6 +105,7 @@ class MeasuredPair:
     base: PacketStats | None = None
     base_condition: LinkCondition = LinkCondition()
     is_after_heal: bool = False
+    port: str | int | None = None
 
     @property
     def parameters(self) -> list[str]:
@@ -137,7 +138,7 @@ def condition(state: Mapping[str, Any], a: str, b: str) -> LinkCondition:
     block_of = {node: i for i, members in enumerate(links.get("blocks", ())) for node in members}
     for source_block, target_block, parameters in links.get("shaped", ()):
         if block_of.get(a) == source_block and block_of.get(b) == target_block and a != b:
-            return LinkCondition(**parameters)
+            return LinkCondition.read(parameters)
     return LinkCondition()
 
 
@@ -146,10 +147,12 @@ def slack(state: Mapping[str, Any], a: str, b: str) -> float:
     return max_transit_s(condition(state, a, b).describe())
 
 
-def max_transit_s(parts: Mapping[str, float]) -> float:
+def max_transit_s(parts: Mapping[str, Any]) -> float:
     """Return a link's maximum transit time in seconds, including any queueing delay."""
+    if "at_ports" in parts:
+        parts = LinkCondition.read(parts).at_worst().describe()
     queue = QUEUE_S if parts.get("rate_bit_s") else 0.0
-    return parts.get("delay_s", 0.0) + parts.get("jitter_s", 0.0) + queue
+    return float(parts.get("delay_s", 0.0) + parts.get("jitter_s", 0.0) + queue)
 
 
 def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) -> Match:

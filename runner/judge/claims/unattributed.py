@@ -27,7 +27,8 @@ def missed_traffic(
         if occurrence.involved_nodes and occurrence.involved_nodes.isdisjoint((sender, receiver)):
             return False
         state = index.model_timeline.state(t)
-        if "shaped" in occurrence.claims and condition(state, sender, receiver):
+        link = condition(state, sender, receiver)
+        if "shaped" in occurrence.claims and (link.at_port(ports) if ports else link):
             return True
         for claim, key in (("cut", "cuts"), ("port_cut", "port_cuts")):
             if claim in occurrence.claims and (section := state.get(key)):

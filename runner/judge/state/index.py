@@ -74,9 +74,9 @@ class JournalIndex(Timeline):
     links: list[evidence.LinksCheckEvent] = field(default_factory=list)
     usages: list[evidence.UsageCheckEvent] = field(default_factory=list)
     lookups: list[evidence.DnsCheckEvent] = field(default_factory=list)
-    effects: list[evidence.TrafficEvent | evidence.DnsDroppedEvent | evidence.PostponedEvent] = field(
-        default_factory=list
-    )
+    effects: list[
+        evidence.TrafficEvent | evidence.DnsDroppedEvent | evidence.PostponedEvent | evidence.RejectedEvent
+    ] = field(default_factory=list)
     """The evidence that faults ran at their planned times and touched the nodes."""
     resets: list[evidence.ResetEvent | evidence.ResetCheckEvent] = field(default_factory=list)
     """The agents' connection resets, and the checks for surviving connections."""

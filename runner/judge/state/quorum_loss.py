@@ -8,6 +8,7 @@ from itertools import pairwise, product
 from math import inf
 from typing import Any
 
+from faults.conditions.links import LinkCondition
 from faults.participants import Participants
 from faults.quorum import is_quorum
 from faults.voting import Reach, Voting, running_stake
@@ -68,7 +69,7 @@ def severed(state: Mapping[str, Any]) -> Reach:
             pairs := {
                 (i, j)
                 for i, j, *how in section[rows]
-                if key != "links" or how[0].get("loss", 0) >= TOTAL_LOSS
+                if key != "links" or LinkCondition.read(how[0]).at_worst().loss >= TOTAL_LOSS
             }
         )
     ]

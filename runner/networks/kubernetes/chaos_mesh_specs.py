@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Any
 
 from faults.conditions.condition import OnLinks
+from faults.conditions.rejections import Rejection
 from faults.model import LinkCondition
 from runner.networks.description import Network
 
@@ -17,11 +18,11 @@ NAME = "chaos-mesh"
 """The value of ``network.mechanism`` that selects Chaos Mesh."""
 PARTS = ("cuts", "links")
 """The parts of the desired state that Chaos Mesh applies."""
-UNSUPPORTED = {"rate_bit_s": "rate", "reorder": "reorder"}
+UNSUPPORTED = {"rate_bit_s": "rate", "reorder": "reorder", "at_ports": "ports"}
 """Unsupported link condition field → its scenario key.
 
 Chaos Mesh has different semantics for these: its rate limit queues more data, and its reordering counts
-packets.
+packets. It cannot select ports.
 """
 
 Json = dict[str, Any]
@@ -30,10 +31,10 @@ _PROBABILITIES = ("loss", "duplicate", "corrupt")
 
 def unsupported_parts(network: Network, condition: OnLinks) -> Iterator[str]:
     """Yield an error for each unsupported part of a condition, if the network uses Chaos Mesh."""
-    if network.place.get("mechanism") == NAME and isinstance(condition, LinkCondition):
+    if network.place.get("mechanism") == NAME and isinstance(condition, LinkCondition | Rejection):
         fields = condition.describe()
         unsupported_keys = [scenario_key for key, scenario_key in UNSUPPORTED.items() if fields.get(key)]
-        for name in unsupported_keys:
+        for name in ["reject"] if isinstance(condition, Rejection) else unsupported_keys:
             yield (
                 f"'{name}' is not supported with Chaos Mesh: remove it, or remove "
                 "'mechanism' from the network"

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from faults.conditions.rejections import Rejection
 from faults.conditions.versions import Version
 from faults.fault import Hit
 from faults.traffic_shaping import Shape
@@ -166,6 +167,8 @@ def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
         fault: object = timeline_step.fault
         if isinstance(fault, Shape):
             conditions.append((fault.condition(), timeline_step.name, timeline_step.line))
+        if "rejected" in timeline_step.fault.claims():
+            conditions.append((Rejection(), timeline_step.name, timeline_step.line))
     for condition, step, line in conditions:
         for unsupported_part in unable(plan.scenario.network, condition):
             yield PlanProblem(unsupported_part, step, line)

@@ -107,7 +107,7 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
     times = change_times(plan)
     # Link conditions, such as latency and blocked ports, are compared only if the plan has any.
     compares_shaping = bool(plan.baseline_links) or any(
-        {"shaped", "port_cut"} & occurrence.fault.claims() for occurrence in plan.occurrences
+        {"shaped", "port_cut", "rejected"} & occurrence.fault.claims() for occurrence in plan.occurrences
     )
     for occurrence in plan.occurrences:
         is_activity = occurrence.fault.beside

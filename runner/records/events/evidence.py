@@ -109,6 +109,10 @@ class LinksCheckEvent(Stamped, Since):
     by: str
     to: float
     indirect: NotRequired[Sequence[Sequence[str]]]
+    port: NotRequired[str | int | None]
+    """The port at which the packets were sent, if the fault has ``ports``."""
+    port_names: NotRequired[Mapping[str, Sequence[str | int]]]
+    """For each measured node that has this port: its number and names there."""
 
 
 class ShortFlowsEvent(FromHost):
@@ -150,6 +154,15 @@ class TrafficEvent(Stamped):
     trial: str
     senders: Sequence[str]
     problem: NotRequired[str]
+
+
+class RejectedEvent(Stamped, Since):
+    """A connection attempt across a rejecting cut was refused."""
+
+    event: NotRequired[Literal["rejected"]]
+    trial: str
+    pair: Sequence[str]
+    to: float
 
 
 class PostponedEvent(Stamped):

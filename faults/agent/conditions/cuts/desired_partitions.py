@@ -7,7 +7,7 @@ from typing import Any, NamedTuple, Protocol
 
 from faults.agent.ports import Port, Ports, read_port_references
 
-PARTS = ("cuts", "port_cuts")
+PARTS = ("cuts", "port_cuts", "rejects")
 """The STATE keys that describe partitions."""
 Blocks = Sequence[Sequence[str]]
 
@@ -23,6 +23,14 @@ class DesiredPartitions(NamedTuple):
     cut: Sequence[Sequence[int]] = ()
     port_blocks: Blocks = ()
     port_cut: Sequence[tuple[int, int, tuple[Port, ...]]] = ()
+    rejected: DesiredPartitions | None = None
+    """The part of the cuts that answers packets instead of only dropping them."""
+
+    def reversed(self) -> DesiredPartitions:
+        """Return the cuts in the opposite direction, which replies take."""
+        return self._replace(
+            cut=[(j, i) for i, j in self.cut], port_cut=[(j, i, ports) for i, j, ports in self.port_cut]
+        )
 
     def __bool__(self) -> bool:
         """Return whether any link is cut."""
@@ -49,7 +57,7 @@ def read(state: Mapping[str, Any]) -> DesiredPartitions:
     Each has ``blocks``, which are groups of node names, and ``cut``, whose entries start with the indices of
     a sending and a receiving block.
     """
-    cuts, port_cuts = (state.get(part) or {} for part in PARTS)
+    cuts, port_cuts, rejects = (state.get(part) or {} for part in PARTS)
     port_cut = [
         (int(from_block), int(to_block), read_port_references(ports))
         for from_block, to_block, ports in port_cuts.get("cut") or ()
@@ -59,10 +67,21 @@ def read(state: Mapping[str, Any]) -> DesiredPartitions:
         cut=cuts.get("cut") or (),
         port_blocks=port_cuts.get("blocks") or (),
         port_cut=port_cut,
+        rejected=_read_rejected(rejects["blocks"], rejects["cut"]) if rejects else None,
     )
     _require_known_blocks(desired.blocks, desired.cut)
     _require_known_blocks(desired.port_blocks, port_cut)
     return desired
+
+
+def _read_rejected(blocks: Blocks, rows: Sequence[Sequence[Any]]) -> DesiredPartitions:
+    _require_known_blocks(blocks, rows)
+    return DesiredPartitions(
+        blocks=blocks,
+        cut=[(i, j) for i, j, how in rows if not how["ports"]],
+        port_blocks=blocks,
+        port_cut=[(i, j, read_port_references(how["ports"])) for i, j, how in rows if how["ports"]],
+    )
 
 
 def _require_known_blocks(blocks: Sequence[object], cut: Sequence[Sequence[Any]]) -> None:

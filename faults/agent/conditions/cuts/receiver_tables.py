@@ -11,7 +11,16 @@ import os
 from collections.abc import Mapping
 
 from faults.agent.conditions.cuts.desired_partitions import DesiredPartitions
-from faults.agent.conditions.cuts.ruleset import SETS, TABLE, batch, owner_comment, ruleset
+from faults.agent.conditions.cuts.reject_chain import UNSUPPORTED
+from faults.agent.conditions.cuts.ruleset import (
+    ALL_SETS,
+    SETS,
+    TABLE,
+    batch,
+    owner_comment,
+    reject_ruleset,
+    ruleset,
+)
 from faults.agent.conditions.cuts.set_elements import Sets, wanted_sets
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.kernel import nft
@@ -39,6 +48,7 @@ class ReceiverTable(LeasedTable):
         self._control_connection = spare if place.shared else None
         self._undo = undo
         self._undo_record = 0
+        self._can_reject = False
         self.contents: Sets = {}
 
     def install(self, left_s: float) -> None:
@@ -53,20 +63,30 @@ class ReceiverTable(LeasedTable):
             )
         if not self._undo_record:
             self._undo_record = self._undo.record_undo("table", inode=self.inode, run=self._run)
-        self.make(ruleset(self._control_connection), left_s)
+        spare = self._control_connection
+        self.make([*ruleset(spare), *(reject_ruleset(spare) if self._can_reject else ())], left_s)
         self.contents = {}
+
+    def allow_rejects(self) -> None:
+        """Add the rules for cuts that reject, which not every kernel supports. Raises ValueError."""
+        if not self._can_reject and not self.check(alive=False):  # a damaged table is installed again
+            try:
+                self.extend(reject_ruleset(self._control_connection))
+            except OSError as problem:
+                raise ValueError(UNSUPPORTED.format(problem.strerror)) from None
+        self._can_reject = True
 
     def fill(self, made: bytes, sets: Sets) -> None:
         """Commit the prepared transaction ``made``, and remember ``sets`` as the table's contents.
 
         The table must exist.
         """
-        self.replace(made)
+        self.replace(made if self.contents.keys() <= SETS.keys() else batch(sets, ALL_SETS))
         self.contents = sets
 
     def _changed(self) -> str | None:
         """Return a message if the sets in the kernel differ from the committed ones, otherwise None."""
-        for name in SETS:
+        for name in ALL_SETS if self._can_reject else SETS:
             actual = self.nft.contents(TABLE, name, family=FAMILY).keys()
             committed = self.contents.get(name, frozenset())
             if actual != committed:
@@ -142,6 +162,9 @@ class ReceiverPartitions:
             location = places[name]
             if location.inode in prepared.sets and location.inode not in self._tables:
                 self._install_table(location, now)
+        for inode, table in self._tables.items():
+            if prepared.sets.get(inode, {}).keys() - SETS.keys():
+                table.allow_rejects()
         return prepared
 
     def _install_table(self, location: NodeLocation, now: float) -> None:

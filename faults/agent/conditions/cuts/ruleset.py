@@ -17,16 +17,20 @@
             ip saddr @any4 drop
         }
     }
+
+The first cut that rejects adds two copies of the sets, and rules in front of these. They accept an RST or an
+ICMP error that matches a ``refusal_`` set, and pass a match of a ``reject_`` set to ``reject_chain``.
 """
 
 from __future__ import annotations
 
 import socket
 import struct
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any
 
-from faults.agent.conditions.cuts.set_elements import Sets
+from faults.agent.conditions.cuts import reject_chain
+from faults.agent.conditions.cuts.set_elements import REFUSAL, REJECT, Sets
 from faults.agent.discovery.location import pack_address
 from faults.agent.kernel import nft
 from faults.agent.kernel.leased_table import FAMILY, alive_set, remove_from, unless_alive
@@ -37,6 +41,8 @@ _PRIORITY = -350
 _ROUTER_SOLICITATION, _REDIRECT = 133, 137
 _KINDS = ("any", "to", "from")
 SETS = {f"{kind}{v}": 2 + i for i, (kind, v) in enumerate((k, v) for v in "46" for k in _KINDS)}
+ALL_SETS = {name: 2 + i for i, name in enumerate(p + name for p in ("", REJECT, REFUSAL) for name in SETS)}
+_RST = b"\x04"
 _LOOPBACK = struct.pack("=I", 1)
 """The index of ``lo``, the same in every namespace."""
 
@@ -52,9 +58,9 @@ def undo_table(record: Mapping[str, Any]) -> str | None:
     return None
 
 
-def batch(sets: Sets) -> bytes:
+def batch(sets: Sets, flushed: Iterable[str] = SETS) -> bytes:
     """Build the transaction that replaces the contents of the partition table's sets with ``sets``."""
-    commands = [nft.flush(TABLE, name, family=FAMILY) for name in SETS]
+    commands = [nft.flush(TABLE, name, family=FAMILY) for name in flushed]
     for name, elements in sets.items():
         commands += nft.elements(TABLE, name, sorted(elements), family=FAMILY)
     return nft.prepare(commands)
@@ -73,7 +79,32 @@ def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
     ]
 
 
-def _address_sets() -> list[bytes]:
+def reject_ruleset(spare: tuple[str, int] | None) -> list[bytes]:
+    """Build the commands that extend an existing table for cuts that reject."""
+    register = nft.REG32_00
+    accept, refuse = nft.verdict(nft.ACCEPT), nft.go_to(reject_chain.CHAIN)
+    load_flags = [*nft.is_transport(socket.IPPROTO_TCP), nft.load_transport(13, 1, register)]
+    is_reset = [*load_flags, nft.masked(register, _RST), nft.same(register, _RST)]
+    is_external = [nft.load_meta(nft.META_IIF, register), nft.differs(register, _LOOPBACK)]
+    rules = [unless_alive(), [*_match_neighbor_discovery(), accept]]
+    if spare:
+        rules.append([*_match_client(*spare), accept])
+    for version, icmp, unreachable in (("4", socket.IPPROTO_ICMP, 3), ("6", socket.IPPROTO_ICMPV6, 1)):
+        load_type = [*nft.is_transport(icmp), nft.load_transport(0, 1, register)]
+        is_error = [*load_type, nft.same(register, bytes([unreachable]))]
+        rules.append([*is_error, *_match_set("any", version, REFUSAL), accept])
+        rules += [[*is_reset, *_match_set(kind, version, REFUSAL), accept] for kind in _KINDS]
+        rules += [[*_match_set(kind, version, REJECT), refuse] for kind in ("to", "from")]
+        rules.append([*is_external, *_match_set("any", version, REJECT), refuse])
+    return [
+        *_address_sets(REJECT),
+        *_address_sets(REFUSAL),
+        *reject_chain.commands(TABLE, FAMILY),
+        *(nft.rule(TABLE, _CHAIN, *rule, family=FAMILY, first=True) for rule in reversed(rules)),
+    ]
+
+
+def _address_sets(prefix: str = "") -> list[bytes]:
     """Build the commands that create the empty nftables sets of blocked traffic.
 
     There are three sets for each IP version. ``any`` blocks all packets from a source address. ``to`` blocks
@@ -91,8 +122,8 @@ def _address_sets() -> list[bytes]:
             "from": address_pair_and_port,
         }
         for kind in _KINDS:
-            name = kind + version
-            commands.append(nft.new_set(TABLE, name, SETS[name], key_types[kind], family=FAMILY))
+            name = prefix + kind + version
+            commands.append(nft.new_set(TABLE, name, ALL_SETS[name], key_types[kind], family=FAMILY))
     return commands
 
 
@@ -142,7 +173,7 @@ def _match_client(client: str, port: int) -> list[bytes]:
     ]
 
 
-def _match_set(kind: str, version: str) -> list[bytes]:
+def _match_set(kind: str, version: str, prefix: str = "") -> list[bytes]:
     """Build nftables expressions that look a packet of this IP version up in the set ``kind``.
 
     The key of ``any`` is the source address. The keys of ``to`` and ``from`` add the destination address, and
@@ -168,5 +199,5 @@ def _match_set(kind: str, version: str) -> list[bytes]:
             nft.load_network(source_offset + address_size, address_size, register + registers_per_address)
         )
         expressions.append(nft.load_transport(port_offset, 2, register + 2 * registers_per_address))
-    name = kind + version
-    return [*expressions, nft.lookup(name, SETS[name], register)]
+    name = prefix + kind + version
+    return [*expressions, nft.lookup(name, ALL_SETS[name], register)]

@@ -22,6 +22,8 @@ Sets = Mapping[str, frozenset[bytes]]
 """The set elements of one namespace, by set name. Omitted sets are empty."""
 Addresses = Mapping[str, Sequence[str]]
 """Node name → the addresses by which other nodes know it."""
+REJECT, REFUSAL = "reject_", "refusal_"
+"""Prefixes of the sets of packets to reject, and of those that may be a peer's rejection of our own."""
 _IPV4_PAIR_BYTES = 8
 
 
@@ -35,6 +37,10 @@ def wanted_sets(wanted: DesiredPartitions, places: Mapping[str, NodeLocation]) -
     sets_by_inode: dict[int, dict[str, set[bytes]]] = {}
     _add_full_cuts(wanted.blocks, wanted.cut, places, node_addresses, sets_by_inode)
     _add_port_cuts(wanted, places, node_addresses, sets_by_inode)
+    if wanted.rejected:
+        for prefix, cuts in ((REJECT, wanted.rejected), (REFUSAL, wanted.rejected.reversed())):
+            for inode, more in wanted_sets(cuts, places).items():
+                sets_by_inode.setdefault(inode, {}).update({prefix + name: set(more[name]) for name in more})
     return {
         inode: {kind: frozenset(elements) for kind, elements in sets.items() if elements}
         for inode, sets in sets_by_inode.items()

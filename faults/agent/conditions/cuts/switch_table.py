@@ -23,6 +23,8 @@ Splitting 1,000 nodes in half therefore takes 2,000 elements. A transaction repl
 a packet traversing the chain may look up its block before the commit and the cut after it. Each change uses
 fresh block numbers, so that such a packet matches nothing. For port-specific partitions, nodes of one block
 get different numbers if they declare different ports.
+
+Cuts that reject are repeated in a second table of the same form, which comes first and is created on demand.
 """
 
 from __future__ import annotations
@@ -31,6 +33,7 @@ import socket
 import struct
 from collections.abc import Iterable, Mapping
 
+from faults.agent.conditions.cuts import reject_chain
 from faults.agent.conditions.cuts.desired_partitions import DesiredPartitions, refuse_unknown
 from faults.agent.kernel import nft
 from faults.agent.lab_network import LabLocation
@@ -59,12 +62,13 @@ Contents = Mapping[str, Mapping[bytes, bytes]]
 class PreparedTransaction:
     """A precomputed transaction and the set contents that committing it produces."""
 
-    __slots__ = ("batch", "cuts", "held")
+    __slots__ = ("batch", "cuts", "held", "rejected")
 
     def __init__(self, batch: bytes, held: Contents, cuts: bool) -> None:
         self.batch = batch
         self.held = held
         self.cuts = cuts
+        self.rejected: PreparedTransaction | None = None
 
 
 _NOTHING = PreparedTransaction(batch=b"", held={name: {} for name in _REPLACED_SETS}, cuts=False)
@@ -73,7 +77,10 @@ _NOTHING = PreparedTransaction(batch=b"", held={name: {} for name in _REPLACED_S
 class SwitchPartitions:
     """The partition table in the network namespace in which this object was created."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, rejects: bool = False) -> None:
+        self._rejects = rejects
+        self._table = f"{TABLE}_reject" if rejects else TABLE
+        self._rejecting: SwitchPartitions | None = None
         self._nft = nft.Nft()
         self._next_block = 1
         """The next unused ID for a group of partitioned nodes."""
@@ -98,13 +105,20 @@ class SwitchPartitions:
         # The lease is the only element of the set ``alive``. The rules drop packets until it times out.
         alive_set_name, _ = _ALIVE
         lease = (
-            nft.elements(TABLE, alive_set_name, [_PROTOCOL], timeout_ms=int(left_s * 1000))
+            nft.elements(self._table, alive_set_name, [_PROTOCOL], timeout_ms=int(left_s * 1000))
             if left_s > 0
             else []
         )
         # Adding the table first lets the deletion succeed even if the table did not exist.
-        self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE), *_ruleset(), *lease])
-        self._rules = self._nft.rules(TABLE)
+        self._nft.commit(
+            [
+                nft.table(self._table),
+                nft.delete_table(self._table),
+                *_ruleset(self._table, rejects=self._rejects),
+                *lease,
+            ]
+        )
+        self._rules = self._nft.rules(self._table)
         self._generation = self._nft.generation()
         self._installed = _NOTHING
         self._damage = None
@@ -121,12 +135,25 @@ class SwitchPartitions:
         if self._next_block + len(places) + len(wanted.blocks) > _LAST_BLOCK:
             self._next_block = 1
         contents = {**self._full_cut_elements(wanted, places), **self._port_cut_elements(wanted, places)}
-        commands = [nft.flush(TABLE, name) for name in _REPLACED_SETS]
+        commands = [nft.flush(self._table, name) for name in _REPLACED_SETS]
         map_names = [name for name, _id in (_BLOCK, _PORT_BLOCK)]
         for name, elements in contents.items():
             is_map = name in map_names  # a map takes keys and values, a set only the keys
-            commands += nft.elements(TABLE, name, elements if is_map else sorted(elements))
-        return PreparedTransaction(batch=nft.prepare(commands), held=contents, cuts=bool(wanted))
+            commands += nft.elements(self._table, name, elements if is_map else sorted(elements))
+        prepared = PreparedTransaction(batch=nft.prepare(commands), held=contents, cuts=bool(wanted))
+        if wanted.rejected:
+            prepared.rejected = self._rejecting_table(now).prepare(wanted.rejected, places, now)
+        return prepared
+
+    def _rejecting_table(self, now: float) -> SwitchPartitions:
+        if self._rejecting is None:
+            try:
+                self._rejecting = SwitchPartitions(rejects=True)
+            except OSError as problem:
+                raise ValueError(reject_chain.UNSUPPORTED.format(problem.strerror)) from None
+            if self._lease_expiry > now:
+                self._rejecting.renew(self._lease_expiry - now, now)
+        return self._rejecting
 
     def _allocate_marks(self, count: int) -> list[bytes]:
         """Allocate ``count`` new IDs for groups of partitioned nodes, encoded as packet marks."""
@@ -215,6 +242,8 @@ class SwitchPartitions:
         Because this is a new request, a modified or missing table is reinstalled first. Raises OSError; a
         failed transaction changes nothing.
         """
+        if (rejecting := self._rejecting) and (prepared.rejected or rejecting.cutting):
+            rejecting.commit(prepared.rejected or rejecting.prepare(DesiredPartitions(), {}, now), now)
         if self._damage:
             self._install(now)
         try:
@@ -234,10 +263,12 @@ class SwitchPartitions:
         """
         lapsed_at = self._lease_expiry if self._lease_expiry and self._lease_expiry < now else None
         # The lease is the one element of the set ``alive``. The rules drop packets only until it times out.
-        lease = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=max(1, int(seconds * 1000)))
-        self._nft.commit([nft.flush(TABLE, _ALIVE[0]), *lease])
+        lease = nft.elements(self._table, _ALIVE[0], [_PROTOCOL], timeout_ms=max(1, int(seconds * 1000)))
+        self._nft.commit([nft.flush(self._table, _ALIVE[0]), *lease])
         self._generation += 1  # so that this commit is not taken for an external change
         self._lease_expiry = now + seconds
+        if self._rejecting:
+            self._rejecting.renew(seconds, now)
         return lapsed_at
 
     def check(self) -> str | None:
@@ -246,6 +277,8 @@ class SwitchPartitions:
         The kernel increments its ruleset generation at every change. The table is read back only if the
         generation differs from the one at which it was last known to be intact.
         """
+        if self._rejecting and self._rejecting.cutting and (damage := self._rejecting.check()):
+            return damage
         generation = self._nft.generation()
         if generation == self._generation:
             return self._damage
@@ -256,16 +289,16 @@ class SwitchPartitions:
 
     def _describe_damage(self) -> str | None:
         """Describe the first difference between the kernel's table and the installed one, if any."""
-        if not self._nft.has_table(TABLE):
-            return f"the nftables table {TABLE} is gone from the switch"
-        if self._nft.rules(TABLE) != self._rules:
+        if not self._nft.has_table(self._table):
+            return f"the nftables table {self._table} is gone from the switch"
+        if self._nft.rules(self._table) != self._rules:
             return "the nftables rules for partitions were changed by another program"
         try:
             for name, description in _REPLACED_SETS.items():
                 committed = self._installed.held[name]
-                if self._nft.contents(TABLE, name) != committed:
+                if self._nft.contents(self._table, name) != committed:
                     return f"{description} was changed by another program"
-            if self._lease_expiry and not self._nft.contents(TABLE, _ALIVE[0]):
+            if self._lease_expiry and not self._nft.contents(self._table, _ALIVE[0]):
                 return "the nftables lease element for the partitions is gone"
         except FileNotFoundError:
             return "one of Seatrial's nftables sets is gone"
@@ -279,10 +312,14 @@ class SwitchPartitions:
 
     def remove(self) -> None:
         """Delete the table if it exists."""
-        self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE)])
+        if self._rejecting:
+            self._rejecting.remove()
+        self._nft.commit([nft.table(self._table), nft.delete_table(self._table)])
 
     def close(self) -> None:
         """Close the netlink socket. Active partitions last until the lease expires."""
+        if self._rejecting:
+            self._rejecting.close()
         self._nft.close()
 
 
@@ -299,7 +336,7 @@ def _pack_port(number: int) -> bytes:
     return struct.pack(">Hxx", number)
 
 
-def _ruleset() -> list[bytes]:
+def _ruleset(table: str, *, rejects: bool) -> list[bytes]:
     """Build the commands that create the local driver's partition table, with empty sets.
 
     Its rules accept every packet once the lease has expired. Otherwise they mark a packet with its sender's
@@ -315,24 +352,28 @@ def _ruleset() -> list[bytes]:
     lease_expired = (
         nft.load_protocol(register), nft.lookup(*_ALIVE, register, missing=True), nft.verdict(nft.ACCEPT)
     )  # fmt: skip
+    action = nft.go_to(reject_chain.CHAIN) if rejects else nft.verdict(nft.DROP)
     rules = (
         lease_expired,
         _mark_expressions(_BLOCK),
-        _drop_expressions(_CUT),
+        _drop_expressions(_CUT, action),
         _mark_expressions(_PORT_BLOCK),
     )
     # The transport header has the source port at offset 0 and the destination port at 2.
-    port_rules = (_drop_expressions(_TO, port_at=2), _drop_expressions(_FROM, port_at=0))
+    port_rules = [_drop_expressions(_TO, action, port_at=2), _drop_expressions(_FROM, action, port_at=0)]
+    if rejects:  # the next table has its own block numbers
+        port_rules.append([nft.load_mark(register), nft.masked(register, bytes(4)), nft.set_mark(register)])
     return [
-        nft.table(TABLE),
-        nft.new_set(TABLE, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT),
-        nft.new_set(TABLE, *_BLOCK, address_type, data=mark_type),
-        nft.new_set(TABLE, *_CUT, cut_key_type),
-        nft.new_set(TABLE, *_PORT_BLOCK, address_type, data=mark_type),
-        nft.new_set(TABLE, *_TO, port_key_type),
-        nft.new_set(TABLE, *_FROM, port_key_type),
-        nft.forward_chain(TABLE, "forward"),
-        *(nft.rule(TABLE, "forward", *expressions) for expressions in (*rules, *port_rules)),
+        nft.table(table),
+        nft.new_set(table, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT),
+        nft.new_set(table, *_BLOCK, address_type, data=mark_type),
+        nft.new_set(table, *_CUT, cut_key_type),
+        nft.new_set(table, *_PORT_BLOCK, address_type, data=mark_type),
+        nft.new_set(table, *_TO, port_key_type),
+        nft.new_set(table, *_FROM, port_key_type),
+        *(reject_chain.commands(table, nft.NFPROTO_IPV4) if rejects else ()),
+        nft.forward_chain(table, "forward", priority=-1 if rejects else 0),
+        *(nft.rule(table, "forward", *expressions) for expressions in (*rules, *port_rules)),
     ]
 
 
@@ -349,7 +390,7 @@ def _mark_expressions(block_map: tuple[str, int]) -> list[bytes]:
     ]
 
 
-def _drop_expressions(cut: tuple[str, int], port_at: int | None = None) -> list[bytes]:
+def _drop_expressions(cut: tuple[str, int], action: bytes, port_at: int | None = None) -> list[bytes]:
     """Build nftables expressions that drop a packet whose mark and destination address are in a set.
 
     ``cut`` is the set's (name, ID). With ``port_at``, the key also includes the 2-byte port at that offset in
@@ -364,4 +405,4 @@ def _drop_expressions(cut: tuple[str, int], port_at: int | None = None) -> list[
         nft.load_network(_DESTINATION_OFFSET, 4, address_register),
         *load_port,
     ]
-    return [*skip_icmp, *load_key, nft.lookup(*cut, mark_register), nft.verdict(nft.DROP)]
+    return [*skip_icmp, *load_key, nft.lookup(*cut, mark_register), action]

@@ -18,12 +18,15 @@ other software's marks are overwritten only on shaped packets. With HTB, which c
 priority set`` replaces the last mark and the queue. Groups are renumbered on every change, so a packet that
 traverses the chain during a commit matches no class and passes unshaped.
 
+Before ``class4``, the maps ``to4`` and ``from4`` are tried, whose keys end with a port.
+
 Once a peer has an alias, further maps classify by both addresses and the peer's port (``remote4``), or by
 both ports (``local4``).
 """
 
 from __future__ import annotations
 
+import socket
 import struct
 from typing import NamedTuple
 
@@ -36,6 +39,7 @@ BULK, WHOLE = 24224, 24225
 _ALIVE = ("alive", 1)
 _NEEDS_WHOLE = ("whole", 6)
 _ALIAS_MAPS = {"remote4": 7, "local4": 8, "remote6": 9, "local6": 10}
+_PORT_MAPS = {"to4": 11, "from4": 12, "to6": 13, "from6": 14}
 _CHAIN, _QUEUE_CHAIN = "shape", "queue"
 _LAST_GROUP = 0x7FFF_0000
 _LOOPBACK = 1
@@ -167,6 +171,11 @@ class Rules:
                 for (source, address), class_number in layout.classes.items()
                 if len(address) == ip_version.address_size
             }
+        sets.update({name: {} for name in _PORT_MAPS})
+        for (side, port), classes in layout.ports.items():
+            for (source, address), class_number in classes.items():
+                key = source_key(source) + address + struct.pack(">Hxx", port)
+                sets[side + ("4" if len(address) == 4 else "6")][key] = _pack_u32(class_number)
         sets.update({name: {} for name in self._sets or () if name in _ALIAS_MAPS})
         for (near, far, remote_port, local_port), class_number in layout.aliases.items():
             name = ("local" if local_port else "remote") + ("4" if len(far) == 4 else "6")
@@ -309,6 +318,12 @@ class Rules:
         key_type = (source_type << 6 | address_type, source_size + address_size)
         load_destination = nft.load_network(ip_version.destination_offset, address_size, destination_register)
         load_key = (*_match_protocol(ip_version), load_source, load_destination)
+        version, icmp = ("4", socket.IPPROTO_ICMP) if address_size == 4 else ("6", socket.IPPROTO_ICMPV6)
+        port_key_type = (key_type[0] << 6 | nft.TYPE_PORT, key_type[1] + 4)
+        for name, offset in ((f"to{version}", 2), (f"from{version}", 0)):
+            load_port = nft.load_transport(offset, 2, source_register + key_type[1] // 4)
+            load_port_key = (*nft.unless_icmp(source_register, icmp), *load_key, load_port)
+            commands += self._class_map_rules((name, _PORT_MAPS[name]), port_key_type, load_port_key)
         return commands + self._class_map_rules(ip_version.class_map, key_type, load_key)
 
     def _alias_rules(self, name: str) -> list[bytes]:

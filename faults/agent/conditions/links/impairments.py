@@ -14,7 +14,9 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from faults.agent.address_aliases import Alias
+from faults.agent.ports import Port, read_port_references
 
+_PROBABILITIES = ("loss", "duplicate", "reorder", "corrupt")
 BACKLOG_S = 0.25
 """Maximum queueing delay on a rate-limited link. Excess packets are dropped, as in a router."""
 _MIN_BACKLOG_BYTES = 16_000
@@ -31,6 +33,15 @@ class Impairment(NamedTuple):
     reorder: float = 0.0
     corrupt: float = 0.0
     rate_bit_s: float = 0.0
+
+    def plus(self, other: Impairment) -> Impairment:
+        """Combine two impairments by the rules of the model's LinkCondition."""
+        return Impairment(
+            delay_s=self.delay_s + other.delay_s,
+            jitter_s=self.jitter_s + other.jitter_s,
+            rate_bit_s=min(filter(None, (self.rate_bit_s, other.rate_bit_s)), default=0.0),
+            **{name: 1 - (1 - getattr(self, name)) * (1 - getattr(other, name)) for name in _PROBABILITIES},
+        )
 
     @property
     def per_packet(self) -> bool:
@@ -49,11 +60,29 @@ class Impairment(NamedTuple):
         return self.delay_s + self.jitter_s + queueing_s
 
 
+PortRules = Sequence[tuple[Sequence[Port], Impairment]]
+
+
+class PortMatch(NamedTuple):
+    """The packets ``to`` a port of the receiver, or ``from`` a port of the sender."""
+
+    side: str
+    port: int
+
+
 class Links(NamedTuple):
     """The desired link impairments: groups of nodes, and (group, group, condition) triples."""
 
     blocks: Sequence[Sequence[str]]
     shaped: Sequence[tuple[int, int, Impairment]]
+    port_rules: Mapping[tuple[int, int], PortRules] = MappingProxyType({})
+    """By pair of groups: the further impairments of single ports, until ``resolve_ports`` makes them rows."""
+    matches: Mapping[int, PortMatch] = MappingProxyType({})
+    """By index into ``shaped``: the port to which a row is limited."""
+
+    def covers(self, row: int, alias: Alias) -> bool:
+        """Return whether a row of ``shaped`` applies to the port behind an alias."""
+        return row not in self.matches or self.matches[row].port == alias.server_port
 
     @property
     def receivers(self) -> list[str]:
@@ -73,16 +102,20 @@ def read_links(raw: Mapping[str, Any] | None) -> Links:
     if not raw:
         return Links((), ())
     blocks = [list(map(str, block)) for block in raw.get("blocks") or ()]
-    shaped = []
+    shaped, port_rules = [], {}
     for from_block, to_block, fields in raw.get("shaped") or ():
         if not (0 <= from_block < len(blocks) and 0 <= to_block < len(blocks)):
             raise ValueError("a link condition refers to a node group that is not in 'blocks'")
-        shaped.append((int(from_block), int(to_block), _parse_impairment(fields)))
-    # An impairment whose fields are all 0 has no effect.
-    effective = [
-        (from_block, to_block, impairment) for from_block, to_block, impairment in shaped if any(impairment)
-    ]
-    return Links(blocks, effective)
+        common = dict(fields)
+        rules = [
+            (read_port_references(ports), _parse_impairment(more))
+            for ports, more in common.pop("at_ports", ())
+        ]
+        if rules:
+            port_rules[int(from_block), int(to_block)] = rules
+        if any(impairment := _parse_impairment(common)) or rules:
+            shaped.append((int(from_block), int(to_block), impairment))
+    return Links(blocks, shaped, port_rules)
 
 
 def _parse_impairment(fields: Mapping[str, Any]) -> Impairment:
@@ -92,7 +125,7 @@ def _parse_impairment(fields: Mapping[str, Any]) -> Impairment:
         raise ValueError(f"unknown link impairment: {', '.join(sorted(unknown))}")
     impairment = Impairment(**{name: float(value or 0.0) for name, value in fields.items()})
     for name, value in impairment._asdict().items():
-        maximum = 1.0 if name in ("loss", "duplicate", "reorder", "corrupt") else 1e15
+        maximum = 1.0 if name in _PROBABILITIES else 1e15
         if not 0 <= value <= maximum:
             raise ValueError(f"{value:g} is not a valid {name} for a link")
     return impairment
@@ -107,12 +140,19 @@ class Layout(NamedTuple):
 
     ``groups`` maps source address → group, and ``classes`` maps (group, destination address) → class. Without
     groups, ``classes`` maps (source address, destination address) → class, and ``aliases`` maps (the local
-    address, a peer's translated address, its port, the local port or 0 for any) → class.
+    address, a peer's translated address, its port, the local port or 0 for any) → class. ``ports`` is like
+    ``classes``, for single ports, and takes precedence.
     """
 
     groups: dict[bytes, int]
     classes: dict[tuple[int | bytes, bytes], int]
     aliases: Mapping[tuple[bytes, bytes, int, int], int] = MappingProxyType({})
+    ports: Mapping[PortMatch, Mapping[tuple[int | bytes, bytes], int]] = MappingProxyType({})
+
+    @property
+    def class_numbers(self) -> set[int]:
+        """The classes that any packet can get."""
+        return {number for classes in (self.classes, *self.ports.values()) for number in classes.values()}
 
 
 Addresses = Callable[[str], Collection[bytes]]
@@ -134,11 +174,13 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
     """
     groups: dict[bytes, int] = {}
     classes: dict[tuple[int | bytes, bytes], int] = {}
+    ports: dict[PortMatch, dict[tuple[int | bytes, bytes], int]] = {}
     per_source_blocks = {
         from_block for from_block, _, impairment in links.shaped if by_source and impairment.rate_bit_s
     }
     group_numbers: dict[tuple[int, str], int] = {}  # (block, owner) → a number, in order of first use
-    for from_block, to_block, impairment in links.shaped:
+    for row, (from_block, to_block, impairment) in enumerate(links.shaped):
+        row_classes = ports.setdefault(links.matches[row], {}) if row in links.matches else classes
         # A group's owner is its only sender, or "" if the group is the whole block.
         owners = links.blocks[from_block] if from_block in per_source_blocks else [""]
         for owner in owners:
@@ -150,8 +192,8 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
             reserved_for = owner if impairment.rate_bit_s else ""
             class_number = number((impairment, reserved_for))
             for target in links.blocks[to_block]:
-                classes.update({(group, address): class_number for address in addresses(target)})
-    return Layout(groups, classes)
+                row_classes.update({(group, address): class_number for address in addresses(target)})
+    return Layout(groups, classes, ports=ports)
 
 
 def lay_out_of(
@@ -176,7 +218,9 @@ def lay_out_of(
     """
     classes: dict[tuple[int | bytes, bytes], int] = {}
     by_alias: dict[tuple[bytes, bytes, int, int], int] = {}
-    for from_block, to_block, condition in links.shaped:
+    ports: dict[PortMatch, dict[tuple[int | bytes, bytes], int]] = {}
+    for row, (from_block, to_block, condition) in enumerate(links.shaped):
+        row_classes = ports.setdefault(links.matches[row], {}) if row in links.matches else classes
         sources, targets = links.blocks[from_block], links.blocks[to_block]
         # Restrict the local end of the link to ``own``: the sources when sending, otherwise the targets.
         if sending:
@@ -192,13 +236,13 @@ def lay_out_of(
                 for from_address in addresses(source):
                     for to_address in addresses(target):
                         if len(from_address) == len(to_address):  # the same IP version
-                            classes[from_address, to_address] = class_number
+                            row_classes[from_address, to_address] = class_number
                 local, peer = (source, target) if sending else (target, source)
-                for alias in (alias for alias in aliases(peer) if alias.is_seen_by(local)):
+                for alias in (a for a in aliases(peer) if a.is_seen_by(local) and links.covers(row, a)):
                     for near, far in product(addresses(local), pack([alias.address])):
                         if len(near) == len(far):
                             by_alias[near, far, alias.port, alias.viewer_port] = class_number
-    return Layout({}, classes, by_alias)
+    return Layout({}, classes, by_alias, ports)
 
 
 def late_links(links: Links, before: Set[Alias], after: Set[Alias], *, sending: bool) -> dict[str, Alias]:
@@ -214,7 +258,10 @@ def late_links(links: Links, before: Set[Alias], after: Set[Alias], *, sending: 
         for alias in sorted(after - before)
         if (alias.address, alias.port, alias.node) not in covered
         for name in (alias.viewer or alias.first_clients).split()
-        if any(name in near and alias.node in far for near, far in ends)
+        if any(
+            name in near and alias.node in far and links.covers(row, alias)
+            for row, (near, far) in enumerate(ends)
+        )
     }
 
 
@@ -254,7 +301,7 @@ def reject_mixed_duplication(links: Links, *, by_source: bool) -> None:
     """
     # For each block (group of nodes), the impairments on its interfaces, each with its number of netems.
     netems_by_block: dict[int, list[tuple[Impairment, int]]] = {}
-    for from_block, to_block, condition in links.shaped:
+    for from_block, to_block, condition in dict.fromkeys(links.shaped):
         interface_block, peer_block = (to_block, from_block) if by_source else (from_block, to_block)
         # A rate limit has one class, and so one netem, for each peer.
         class_count = len(links.blocks[peer_block]) if condition.rate_bit_s else 1

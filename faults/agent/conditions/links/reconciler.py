@@ -31,6 +31,7 @@ from faults.agent.conditions.links.impairments import (
     reject_mixed_duplication,
 )
 from faults.agent.conditions.links.interfaces import InterfaceSource, LabInterfaces, choose_hook
+from faults.agent.conditions.links.port_links import resolve_ports
 from faults.agent.conditions.links.qdiscs import LAST_CLASS
 from faults.agent.conditions.links.shaped_namespace import ShapedNamespace, UndoRecorder
 from faults.agent.discovery.location import NodeLocation
@@ -138,6 +139,8 @@ class LinksReconciler:
         for name in links.names:
             if name not in self._nodes and name not in self._peers:
                 raise LookupError(f"there is no node {name!r}")
+        involved = set(links.names)
+        links = resolve_ports(links, lambda name: self._location_of(name).ports if name in involved else {})
         if not self._support.mechanism:
             raise ValueError(self._support.unsupported_message)
         if not self._uses_netem and self._engine is None:
@@ -160,7 +163,7 @@ class LinksReconciler:
         # ``shaped`` has (sender block, receiver block, impairment) entries. A block is a group of nodes.
         rate_limited_count = sum(
             len(links.blocks[from_block])
-            for from_block, _, impairment in links.shaped
+            for from_block, _, impairment in set(links.shaped)
             if impairment.rate_bit_s
         )
         if self._uses_netem and rate_limited_count > _MAX_RATE_LIMITED_NODES:
@@ -274,9 +277,7 @@ class LinksReconciler:
             is_outdated = rebuild or layout != shaped.layout
             if not is_outdated:
                 continue
-            classes = {
-                class_number: impairments[class_number] for class_number in set(layout.classes.values())
-            }
+            classes = {class_number: impairments[class_number] for class_number in layout.class_numbers}
             try:
                 if classes:
                     yield from self._create_classes(shaped, classes)

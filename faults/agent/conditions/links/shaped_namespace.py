@@ -50,7 +50,7 @@ class ShapedNamespace:
     @property
     def idle(self) -> bool:
         """Whether the namespace has no traffic classes and no Seatrial qdiscs."""
-        return not self.layout.classes and not (self.trees and self.trees.links)
+        return not self.layout.class_numbers and not (self.trees and self.trees.links)
 
     def note(self, links: Collection[int]) -> None:
         """Write an undo record for the table and these interfaces' root qdiscs. Raises OSError."""
@@ -99,7 +99,7 @@ class ShapedNamespace:
         ``classes`` has the impairment of each class. An empty layout keeps the table, because removing a
         namespace's last rule would make the kernel drop all packets waiting in NFQUEUE. Raises OSError.
         """
-        if not layout.classes and not self.rules.is_installed:
+        if not layout.class_numbers and not self.rules.is_installed:
             self.layout = layout
             return
         # With netem (qdisc ``trees``), the table selects a class by its tc handle. The delay engine uses
@@ -107,7 +107,10 @@ class ShapedNamespace:
         if self.trees is not None:
             handles = {key: class_of(number) for key, number in layout.classes.items()}
             aliases = {key: class_of(number) for key, number in layout.aliases.items()}
-            self.rules.commit(Layout(layout.groups, handles, aliases), per_packet=frozenset(), now=now)
+            ports = {
+                port: {key: class_of(n) for key, n in keys.items()} for port, keys in layout.ports.items()
+            }
+            self.rules.commit(Layout(layout.groups, handles, aliases, ports), per_packet=frozenset(), now=now)
         else:
             per_packet = frozenset(number for number, impairment in classes.items() if impairment.per_packet)
             self.rules.commit(layout, per_packet, now)

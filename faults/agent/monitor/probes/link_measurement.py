@@ -8,6 +8,9 @@ Pairs are measured concurrently: first with a low-rate steady stream, then, to v
 a bandwidth limit, with a packet train that exceeds the limit. UDP checksums are disabled, so that corruption
 does not appear as loss.
 
+To measure at a node's port, raw sockets send the datagrams from that port of the sender. If only the receiver
+has the port, they go to it with a wrong checksum, so that its program does not get them.
+
 Local overload is not attributed to the network: a buffer overflow sets ``doubt``, delays read during a stall
 are discarded, and the send lag is reported.
 """
@@ -18,6 +21,7 @@ import errno
 import random
 import select
 import socket
+import struct
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from functools import partial
@@ -28,6 +32,8 @@ from faults.agent.monitor.event_loop import SLICE_S, MonitorLoop, Task
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.flow_stats import HEAD, LEAST, Flow, packet, parse_header, quantile
 from faults.agent.monitor.probes.heartbeats import OURS, dropped
+from faults.agent.monitor.probes.port_packets import PROBE_PREFIX, UDP, Path, open_raw_socket, probe_payload
+from faults.agent.ports import Port, number_of, read_port_references
 from faults.agent.reply import Refused
 
 WAIT_S = 1.0
@@ -72,6 +78,7 @@ class MeasurementRequest:
     mark: int = 0
     trains: int | None = None
     """The number of pairs, counted from the first, whose bandwidth is tested. None stands for all."""
+    port: Port | None = None
 
     @classmethod
     def read(cls, fields: Mapping[str, Any]) -> MeasurementRequest:
@@ -87,6 +94,7 @@ class MeasurementRequest:
             at=min(float(fields.get("at") or 0.0), monotonic() + WAIT_S),
             mark=int(fields.get("mark") or 0),
             trains=None if fields.get("trains") is None else int(fields["trains"]),
+            port=None if fields.get("port") is None else read_port_references([fields["port"]])[0],
         )
         if not 1 <= len(pairs) <= MAX_PAIRS:
             raise Refused(f"measure: between 1 and {MAX_PAIRS} pairs can be measured at once")
@@ -159,6 +167,11 @@ class _Measurement:
         self._send_lags: list[float] = []
         self._stalls: list[tuple[float, float]] = []
         self._socks: dict[str, socket.socket] = {}
+        self._reserved: dict[str, socket.socket] = {}
+        """The UDP sockets that only hold a port, while raw sockets send and receive."""
+        self._node_ports = {
+            name: number_of(nodes.ports_of(name), request.port) for name in self.names if request.port
+        }
         self._overhead = _HEADER_BYTES[socket.AF_INET]  # IP and UDP headers; raised if a node uses IPv6
         self._stream_payload_bytes = _DEFAULT_PAYLOAD_BYTES
         try:
@@ -167,7 +180,7 @@ class _Measurement:
         except BaseException:
             self.close()
             raise
-        self._addresses = {name: sock.getsockname() for name, sock in self._socks.items()}
+        self._addresses = {name: sock.getsockname() for name, sock in (self._reserved or self._socks).items()}
         for node in map(nodes.remote.__getitem__, self._remote):
             self._addresses[node.name] = node.address, node.port(self._port)
         self._initial_drops = self._stream_drops = self._drops()
@@ -179,13 +192,18 @@ class _Measurement:
         """Open a node's UDP socket, without checksums and with large buffers, and start receiving on it."""
         node = nodes.get(name)
         sock = nodes.udp(node, port=self._port, purpose="a measurement")
-        self._overhead = max(self._overhead, _HEADER_BYTES[node.family])
+        prefix_bytes = len(PROBE_PREFIX) if self._request.port else 0
+        self._overhead = max(self._overhead, _HEADER_BYTES[node.family] + prefix_bytes)
         # With checksums, the kernel would drop corrupted packets, which would then count as lost.
         if node.family == socket.AF_INET6:
             for option in _NO_CHECK6:
                 sock.setsockopt(socket.IPPROTO_UDP, option, 1)
         else:
             sock.setsockopt(socket.SOL_SOCKET, _NO_CHECK, 1)
+        if self._request.port:
+            self._reserved[name] = sock
+            sock = open_raw_socket(nodes, node, UDP)
+            sock.bind((node.address, 0))
         # The privileged options may exceed the system's limit on buffer sizes.
         for privileged_option, ordinary_option in (
             (_SO_RCVBUFFORCE, socket.SO_RCVBUF),
@@ -204,6 +222,8 @@ class _Measurement:
             self._loop.forget(sock.fileno())
             sock.close()
         self._socks.clear()
+        for sock in self._reserved.values():
+            sock.close()
 
     # -- measurement phases
 
@@ -300,12 +320,23 @@ class _Measurement:
         header = HEAD.pack(self._stream_id, flow.index, sequence, monotonic())
         size = LEAST if self._is_return(flow) else self._stream_payload_bytes
         try:
-            self._socks[flow.a].sendto(packet(header, size), self._addresses[flow.b])
+            self._socks[flow.a].sendto(*self._addressed(flow, packet(header, size)))
         except OSError as error:
             if error.errno in OURS:  # the errors of local overload
                 flow.unsent += 1
                 return
         flow.sent += 1  # other send errors count as packet loss
+
+    def _addressed(self, flow: Flow, payload: bytes) -> tuple[bytes, Any]:
+        """Return the arguments of ``sendto`` for a flow's packet."""
+        if not self._request.port:
+            return payload, self._addresses[flow.b]
+        (here, from_port), (there, to_port) = self._addresses[flow.a][:2], self._addresses[flow.b][:2]
+        if sender_port := self._node_ports[flow.a]:
+            data = PROBE_PREFIX + payload
+            return struct.pack(">HHHH", sender_port, to_port, 8 + len(data), 0) + data, (there, 0)
+        path = Path(UDP, here, from_port, there, self._node_ports[flow.b] or to_port)
+        return path.encapsulate(payload), (there, 0)
 
     def _all_arrived(self, now: float) -> bool:
         """Return whether every flow has received as many distinct packets as it has sent."""
@@ -381,7 +412,8 @@ class _Measurement:
         error counts as sent, because a burst above the bandwidth limit is expected to overflow the link's
         queue.
         """
-        sock, destination = self._socks[flow.a], self._addresses[flow.b]
+        sock = self._socks[flow.a]
+        data, destination = self._addressed(flow, data)
         for sent in range(count):
             try:
                 sock.sendto(data, destination)
@@ -406,7 +438,7 @@ class _Measurement:
             except OSError:
                 return
             now = monotonic()
-            self._record_packet(name, data, now)
+            self._record_packet(name, probe_payload(UDP, sock.family, data) if self._reserved else data, now)
             if now > slice_end:
                 return
 
