@@ -36,6 +36,7 @@ SMALL = {
     "partition": "4",
     "pods": "40",
     "log_trigger": "--nodes 2 --rounds 2",
+    "power_loss": "--nodes 2 --rounds 2",
     "resources": "10 --seconds 2",
     "shape": "0.3",
     "sockets": "20",
