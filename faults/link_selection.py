@@ -16,6 +16,8 @@ from faults.participants import Links as Links
 from faults.participants import Participants
 from faults.select import describe, select
 
+_MAX_DRAWS = 40
+
 
 class LinkSetFault(Fault):
     """Base of faults on the links from one set of nodes to another, or between two in both directions.
@@ -36,10 +38,13 @@ class LinkSetFault(Fault):
         """Select the node sets at the two ends of the links, as the sides. The targets are their union."""
         (first_name, second_name), first, second = self._sets()
         # Only a side that is chosen with ``pick`` avoids the targets of overlapping steps (busy nodes).
-        first_nodes, second_nodes = (
-            select(selector, pool, avoid_busy=selector.pick is not None) for selector in (first, second)
-        )
-        if first_nodes == second_nodes and len(first_nodes) == 1:
+        for _ in range(_MAX_DRAWS if first.pick or second.pick else 1):
+            first_nodes, second_nodes = (
+                select(selector, pool, avoid_busy=selector.pick is not None) for selector in (first, second)
+            )
+            if first_nodes != second_nodes or len(first_nodes) > 1:
+                break
+        else:
             raise ChoiceError(
                 f"{describe(first)} and {describe(second)} are one node, which has no link to itself"
             )

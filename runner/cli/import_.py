@@ -1,10 +1,10 @@
-"""``seatrial import``: converts a Chaos Toolkit experiment to a scenario."""
+"""``seatrial import``: converts a Chaos Toolkit experiment or Chaos Mesh manifests to a scenario."""
 
 from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -12,9 +12,6 @@ from runner.cli.shared import console
 from runner.cli.shared.conversion_output import print_conversion, write_output
 from runner.cli.shared.options import JsonFlag, Output
 from runner.reports.formatting import clean
-
-if TYPE_CHECKING:
-    pass
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -26,15 +23,15 @@ EPILOG = (
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command("import", epilog=EPILOG, short_help="Convert a Chaos Toolkit experiment to a scenario.")(
-        import_
-    )
+    app.command("import", epilog=EPILOG, short_help="Convert Chaos Toolkit or Chaos Mesh files.")(import_)
 
 
 def import_(
     experiment: Annotated[
         Path,
-        typer.Argument(metavar="EXPERIMENT", help="An experiment, JSON or YAML.", show_default=False),
+        typer.Argument(
+            metavar="EXPERIMENT", help="An experiment or manifests, JSON or YAML.", show_default=False
+        ),
     ],
     output: Output = None,
     network: Annotated[
@@ -43,19 +40,27 @@ def import_(
     ] = None,
     json: JsonFlag = False,
 ) -> None:
-    """Convert a Chaos Toolkit experiment to a scenario. Existing files are never overwritten.
+    """Convert a Chaos Toolkit experiment or Chaos Mesh manifests to a scenario, without overwriting files.
 
-    Activities run in sequence, separated by their pauses, and the hypothesis must hold before and after them.
-    The recovery deadline is the last pause plus the timeouts for which the probes may block; without a pause,
-    it is at least 10 s. With a long deadline, run the scenario with --brief.
+    Chaos Toolkit's activities run in sequence, separated by their pauses, and the hypothesis must hold before
+    and after them. The recovery deadline is the last pause plus the timeouts for which the probes may block;
+    without a pause, it is at least 10 s. With a long deadline, run the scenario with --brief.
+
+    Chaos Mesh's experiments and workflows become Seatrial's own faults, with the standard checks.
     """
-    from runner.chaostoolkit.translation.experiment_parser import ExperimentError, read
+    from runner.chaos_mesh.importer import manifests, translate
+    from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse, read_limited
     from runner.chaostoolkit.translation.importer import import_ as imported
 
     folder = output.parent if output is not None else Path()
     network_path = os.path.relpath(network, folder) if network is not None else ""
     try:
-        translation = imported(read(experiment), network=network_path, file=str(output or "scenario.yaml"))
+        raw, file = read_limited(experiment), str(experiment)
+        translation = (
+            translate(resources, file, network_path)
+            if (resources := manifests(raw, file))
+            else imported(parse(raw, file), network=network_path, file=str(output or "scenario.yaml"))
+        )
     except ExperimentError as error:
         console.fail(str(error))
     if output is not None:

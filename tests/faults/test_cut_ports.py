@@ -35,3 +35,8 @@ def test_overlapping_port_cuts_block_the_union_of_their_ports():
 def test_invalid_ports_are_rejected(ports):
     with pytest.raises(ValidationError):
         fault("cut", {"from": "n1", "to": "n2", "ports": ports})
+
+
+def test_two_random_ends_of_a_link_are_never_the_same_node():
+    one = fault("cut", {"from": {"pick": 1}, "to": {"pick": 1}})
+    assert all(len(one.choose(pool(2, seed)).targets) == 2 for seed in range(20))

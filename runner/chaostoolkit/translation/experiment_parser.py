@@ -52,22 +52,37 @@ class _Loader(yaml.CSafeLoader):
 
 def read(path: Path) -> dict[str, Any]:
     """Read an experiment from a file. Raises ExperimentError."""
+    return parse(read_limited(path), str(path))
+
+
+def read_limited(path: Path) -> bytes:
+    """Read at most one byte beyond the size limit. Raises ExperimentError."""
     try:
         with path.open("rb") as stream:
-            raw = stream.read(MAX_BYTES + 1)
+            return stream.read(MAX_BYTES + 1)
     except OSError as error:
         raise ExperimentError(f"{path}: cannot be read: {error.strerror or type(error).__name__}") from None
-    return parse(raw, str(path))
+
+
+def _decode(raw: bytes, file: str) -> str:
+    if len(raw) > MAX_BYTES:
+        raise ExperimentError(f"{file}: the file exceeds the size limit of 1 MiB")
+    try:
+        return raw.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise ExperimentError(f"{file}: not UTF-8 text") from None
+
+
+def parse_documents(raw: bytes, file: str) -> list[Any]:
+    """Parse the non-empty documents of a JSON or YAML file. Raises ExperimentError."""
+    text = _decode(raw, file)
+    documents = [_parse_json(text, file)] if file.endswith(".json") else _parse_yaml(text, file, several=True)
+    return [document for document in documents if document is not None]
 
 
 def parse(raw: bytes, file: str) -> dict[str, Any]:
     """Parse an experiment; the extension of ``file`` selects the format. Raises ExperimentError."""
-    if len(raw) > MAX_BYTES:
-        raise ExperimentError(f"{file}: the file exceeds the size limit of 1 MiB")
-    try:
-        text = raw.decode("utf-8-sig")
-    except UnicodeDecodeError:
-        raise ExperimentError(f"{file}: not UTF-8 text") from None
+    text = _decode(raw, file)
     data = _parse_json(text, file) if file.endswith(".json") else _parse_yaml(text, file)
     values_left = [MAX_VALUES]
     experiment = _to_plain_data(data, file, (), values_left)
@@ -103,11 +118,11 @@ def _parse_json(text: str, file: str) -> Any:
         raise ExperimentError(f"{file}: a number of more than {DIGITS} digits: put it in quotes") from None
 
 
-def _parse_yaml(text: str, file: str) -> Any:
+def _parse_yaml(text: str, file: str, *, several: bool = False) -> Any:
     """Parse YAML within the size limits. Raises ExperimentError, with the position if it is known."""
     try:
         yaml_size.check(text, depth=DEPTH)
-        return yaml.load(text, Loader=_Loader)
+        return list(yaml.load_all(text, Loader=_Loader)) if several else yaml.load(text, Loader=_Loader)
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
         location = f"{file}:{mark.line + 1}:{mark.column + 1}" if mark else file

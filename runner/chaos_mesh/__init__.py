@@ -1,0 +1,1 @@
+"""Translation of Chaos Mesh manifests into scenarios, for ``seatrial import``. Pure."""

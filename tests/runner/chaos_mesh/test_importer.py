@@ -1,0 +1,170 @@
+"""Chaos Mesh manifests become valid scenarios, and nothing is dropped silently."""
+
+import contextlib
+import json
+from random import Random
+
+import pytest
+import yaml
+
+from runner.chaos_mesh.importer import manifests, translate
+from runner.chaostoolkit.translation.experiment_parser import ExperimentError
+from runner.cli.import_ import import_
+from runner.scenario.loader import load
+
+EAST, WEST = ({"label": {"site": site}} for site in ("east", "west"))
+FROM_EAST = {"mode": "all", "selector": {"labelSelectors": {"site": "east"}}}
+TARGET = "target: {mode: all, selector: {labelSelectors: {site: west}}}"
+OUTWARDS = {"from": EAST, "to": "nodes"}
+
+
+def resource(kind, spec):
+    spec = (
+        {**FROM_EAST, "duration": "1m30s", **yaml.safe_load(f"{{{spec}}}")} if isinstance(spec, str) else spec
+    )
+    return {"apiVersion": "chaos-mesh.org/v1alpha1", "kind": kind, "metadata": {"name": "x"}, "spec": spec}
+
+
+def imported(*resources):
+    result = translate(manifests(yaml.safe_dump_all(resources).encode(), "m.yaml"), "m.yaml")
+    return yaml.safe_load(result.text)["timeline"], {o.what.partition(".spec.")[2] for o in result.left_out}
+
+
+def workflow(*templates):
+    return resource("Workflow", {"entry": templates[0]["name"], "templates": list(templates)})
+
+
+def group(name, kind, *children, **more):
+    return {"name": name, "templateType": kind, "children": list(children), **more}
+
+
+def pod(name, action, **more):
+    return {"name": name, "templateType": "PodChaos", "podChaos": {**FROM_EAST, "action": action}, **more}
+
+
+FAULTS = [
+    ("Network", f"action: partition, {TARGET}", "cut", {"from": EAST, "to": WEST}, ""),
+    ("Network", f"action: partition, direction: from, {TARGET}", "cut", {"from": WEST, "to": EAST}, ""),
+    ("Network", f"action: partition, direction: both, {TARGET}", "cut", {"between": [EAST, WEST]}, ""),
+    ("Network", "action: loss, loss: {loss: '100'}, novel: 1", "cut", OUTWARDS, "novel"),
+    (
+        "Network",
+        "action: delay, delay: {latency: 1500us, jitter: 1s}, loss: {loss: '5', correlation: '25'}",
+        "link",
+        {**OUTWARDS, "delay": "1.5ms", "jitter": "1.5ms", "loss": "5%"},
+        "delay.jitter loss.correlation",
+    ),
+    (
+        "Network",
+        "action: bandwidth, bandwidth: {rate: 1mbps, limit: 9}",
+        "link",
+        {**OUTWARDS, "rate": "8mbit"},
+        "bandwidth.limit",
+    ),
+    ("Pod", "action: pod-kill, mode: one", "restart", {**EAST, "pick": 1}, ""),
+    ("Pod", "action: pod-kill, mode: fixed-percent, value: '30'", "restart", {**EAST, "pick": "30%"}, ""),
+    ("Pod", "action: pod-kill, mode: random-max-percent, value: '100'", "restart", EAST, "mode"),
+    ("Pod", "action: pod-failure, mode: fixed, value: 2", "kill", {**EAST, "pick": 2, "signal": "term"}, ""),
+    (
+        "Pod",
+        "action: container-kill, containerNames: [a], selector: {pods: {ns: [n1]}, nodes: [h]}",
+        "restart",
+        {"of": ["n1"]},
+        "containerNames selector.nodes",
+    ),
+    ("Time", "timeOffset: -1h1ms", "clock", {**EAST, "offset": "-3600.001s"}, ""),
+    (
+        "Stress",
+        "stressors: {cpu: {workers: 6, load: 50}, memory: {size: 1GB}}",
+        "starve",
+        {**EAST, "cpu": "25%"},
+        "stressors.memory",
+    ),
+    ("DNS", "action: error, patterns: [a.example, b.*]", "dns", {**EAST, "fail": ["a.example"]}, "patterns"),
+]
+WORKFLOW = workflow(
+    group("all", "Serial", "both", "wait", "c", "d", "e", deadline="1m"),
+    group("both", "Parallel", "a", "b", deadline="50s"),
+    pod("a", "pod-failure", deadline="10s"),
+    pod("b", "pod-kill", deadline="20s"),
+    {"name": "wait", "templateType": "Suspend", "deadline": "5s"},
+    {"name": "c", "templateType": "IOChaos", "deadline": "5s"},
+    pod("d", "pod-failure"),
+    pod("e", "pod-kill"),
+    pod("unused", "pod-kill"),
+)
+
+
+@pytest.mark.parametrize("case", FAULTS, ids=lambda case: case[1])
+def test_an_experiment_becomes_a_step(case):
+    kind, spec, fault, fields, left_out = case
+    duration = {} if fault == "restart" else {"for": "90s"}
+    step = {"name": "chaos-x", "at": "1s", **duration, fault: fields}
+    assert imported(resource(f"{kind}Chaos", spec)) == ([step], set(left_out.split()))
+
+
+@pytest.mark.parametrize(
+    ("spec", "part"),
+    [
+        ("selector: {annotationSelectors: {a: b}}", "selector.annotationSelectors"),
+        ("selector: {labelSelector: {a: b}}", "selector.labelSelector"),
+        ("selector: {labelSelectors: {a: $APP}}", "selector"),
+        (
+            "selector: {expressionSelectors: [{key: a, operator: NotIn, values: [b]}]}",
+            "selector.expressionSelectors.operator",
+        ),
+        ("selector: {namespaces: [other]}", "selector.namespaces"),
+        ("externalTargets: [a.example]", "externalTargets"),
+        ("remoteCluster: far", "remoteCluster"),
+    ],
+)
+def test_a_fault_that_could_hit_other_nodes_is_left_out_whole(spec, part):
+    kept = resource("PodChaos", "action: pod-kill, selector: {namespaces: [chain]}")
+    steps, left_out = imported(kept, resource("NetworkChaos", f"action: partition, {spec}"))
+    assert (len(steps), left_out) == (1, {part})
+
+
+def test_deadlines_time_the_steps_of_a_workflow():
+    steps, left_out = imported(WORKFLOW)
+    assert [(step["at"], step.get("for")) for step in steps] == [("1s", "10s"), ("1s", None), ("31s", "30s")]
+    assert left_out == {"templates[c]", "templates[e]", "templates[unused]"}
+
+
+@pytest.mark.parametrize(
+    "templates",
+    [
+        [group("a", "Serial", "a")],
+        [group("a", "Serial", "missing")],
+        [*(group(f"t{n}", "Parallel", *[f"t{n + 1}"] * 9) for n in range(20)), group("t20", "Serial")],
+    ],
+)
+def test_an_endless_or_broken_workflow_is_refused(templates):
+    with pytest.raises(ExperimentError, match=r"spec\.templates"):
+        imported(workflow(*templates))
+
+
+def test_a_damaged_manifest_causes_no_traceback_and_no_other_scenario_keys():
+    rng = Random(1)
+    for _ in range(500):
+        kind, spec, *_ = rng.choice(FAULTS)
+        inner = damaged = json.loads(json.dumps(rng.choice([WORKFLOW, resource(f"{kind}Chaos", spec)])))
+        while True:
+            key = rng.choice(list(inner) if isinstance(inner, dict) else range(len(inner)))
+            key = "spec" if inner is damaged and rng.random() < 0.8 else key
+            if not isinstance(inner[key], dict | list) or rng.random() < 0.2:
+                break
+            inner = inner[key]
+        inner[key] = rng.choice([None, -1, True, 1e300, [[]], {"a\nwaive: 1": 1}, "a\u2028waive: 1", "0s"])
+        with contextlib.suppress(ExperimentError):
+            assert yaml.safe_load(translate([damaged], "m.yaml").text).keys() == {"seatrial", "timeline"}
+
+
+def test_the_command_writes_a_scenario_that_loads(tmp_path):
+    manifest, output, network = (tmp_path / name for name in ("m.yaml", "s.yaml", "n.yaml"))
+    items = [resource(f"{kind}Chaos", spec) for kind, spec, *_ in FAULTS]
+    manifest.write_text(yaml.safe_dump_all([WORKFLOW, None, {"kind": "List", "items": items}]))
+    network.write_text("{driver: kubernetes, context: c, namespace: ns, nodes: {find: {statefulset: s}}}")
+    import_(manifest, output, network)
+    loaded = load(output)
+    assert loaded.scenario, loaded.problems
+    assert len(loaded.scenario.timeline) == 3 + len(FAULTS)
