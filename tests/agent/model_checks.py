@@ -291,7 +291,7 @@ def _links(stage: Stage, model: NetworkModel, count: int, port: int = _WITNESS) 
     for a, b in seen:
         closed = model.on_link(a, b, PortCut)
         passes = not model.is_cut(a, b) and (closed is None or port not in closed.ports)
-        for wrong in _mismatches(seen[a, b], model.link(a, b) if passes else None, count):
+        for wrong in _mismatches(seen[a, b], model.link(a, b).at_port([port]) if passes else None, count):
             yield f"{a} to {b} at {port}: {wrong}"
 
 

@@ -272,7 +272,7 @@ def hold(stage: Stage, fault: Fault, chosen: Chosen, healthy: NetworkModel) -> N
 
 
 def closed_by(fault: Fault) -> Sequence[int]:
-    return [CLOSED] if "port_cut" in fault.claims() else []
+    return [CLOSED] if fault.blocked_ports() or fault.shaped_ports() else []
 
 
 def is_observed(stage: Stage, model: NetworkModel, healthy: NetworkModel, ports: Sequence[int]) -> bool:

@@ -24,6 +24,7 @@ from faults.agent.conditions.links.impairments import lay_out_of, pack, read_lin
 from faults.agent.conditions.links.interfaces import AttachedInterfaces, choose_hook
 from faults.agent.discovery.location import in_namespace
 from faults.conditions.ports import PortCut
+from faults.conditions.rejections import Rejection
 from faults.model import LinkCondition
 from runner.networks.description import Group, Network
 from tests.conformance.driver_session import Session
@@ -199,10 +200,12 @@ def transit_times(flows, kind, *, upstream, wait_s, sizes=(1,)):
 
 
 ALL = {(way, server) for way, server, *_ in routes()}
+P2P_LOSS = LinkCondition(at_ports=((("p2p",), LinkCondition(loss=1.0)),))
 BLOCKS = {
     "cut": lambda model, senders, receivers: model.with_cut(senders, receivers),
     "port cut": lambda model, senders, receivers: model.with_links(senders, receivers, PortCut(("p2p",))),
     "loss": lambda model, senders, receivers: model.with_link(senders, receivers, LinkCondition(loss=1.0)),
+    "port loss": lambda model, senders, receivers: model.with_link(senders, receivers, P2P_LOSS),
 }
 
 
@@ -279,6 +282,26 @@ def test_a_new_flow_is_shaped_at_once_or_reported_as_a_lapse(known, way):
     else:
         for _ in ("start", "end"):
             session.event("lapsed", what="links", node="n1" if way.endswith("IP") else "n3")
+
+
+def test_a_shaped_port_is_measured_between_hosts(known):
+    known.session.change(known.session.healthy.with_link(["n1"], ["n3"], P2P_LOSS), ahead_s=0.05)
+    pairs = known.ask("measure", pairs=[["n1", "n3"], ["n2", "n3"]], count=8, over=0.4, port="p2p")["pairs"]
+    assert (pairs["n1 n3"]["received"], pairs["n2 n3"]["received"] > 0) == (0, True)
+
+
+def test_a_rejecting_cut_resets_every_connection_that_sends(fresh):
+    model = fresh.session.healthy
+    for ends in ((["n1"], SERVERS), (SERVERS, ["n1"])):
+        model = model.with_cut(*ends).with_links(*ends, Rejection())
+    fresh.session.change(model, ahead_s=0.05)
+    for (way, server, kind), (near, _) in fresh.flows.items():
+        if kind == socket.SOCK_STREAM:
+            near.send(b"x")
+            assert select.select([near], [], [], 5)[0], (way, server)
+            with pytest.raises(ConnectionResetError):
+                near.recv(1)
+    assert fresh.ask("rejection", node="n1", to="n3")["refused"]
 
 
 def test_a_reset_ends_every_connection(fresh):

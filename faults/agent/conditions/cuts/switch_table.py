@@ -308,12 +308,15 @@ class SwitchPartitions:
         """Do nothing: local-driver nodes never change namespace or address."""
 
     def rest(self) -> None:
-        """Keep the idle table, because only Seatrial uses the namespace that routes between nodes."""
+        """Remove the table of rejecting cuts. The main table stays, since only Seatrial uses the switch."""
+        if self._rejecting:
+            self._rejecting.remove()
+            self._rejecting.close()
+            self._rejecting = None
 
     def remove(self) -> None:
         """Delete the table if it exists."""
-        if self._rejecting:
-            self._rejecting.remove()
+        self.rest()
         self._nft.commit([nft.table(self._table), nft.delete_table(self._table)])
 
     def close(self) -> None:

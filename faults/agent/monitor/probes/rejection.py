@@ -39,6 +39,7 @@ def probe_rejection(
         for path in paths:
             with contextlib.suppress(OSError):
                 sock = stack.enter_context(nodes.open(sender, sender.family, socket.SOCK_RAW, TCP))
+                sock.bind((path.here, 0))
                 sock.connect((path.there, 0))  # receive only from there
                 sockets[path] = sock
         for _ in range(_ATTEMPTS):
