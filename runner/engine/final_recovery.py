@@ -12,7 +12,7 @@ from runner.judge.state.occurrences import Event
 from runner.scenario.standard_checks import HOLD_S
 
 MAX_JUDGED_NODES = 100
-"""Judging a larger network during its run could outlast the lease, so it is watched for one more hold."""
+"""Judging a larger network during its run takes too long, so it is watched for one more hold."""
 LATE_EVIDENCE_S = 15.0
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from itertools import chain
 from typing import Any
 
 from runner.records.journal import JournalError, Reader, Writer
@@ -16,8 +17,8 @@ CHECK_INTERVAL_S = 1.0
 class JournalRecorder:
     """A run's journal. Events that cannot be written stay in memory, so they can still be judged."""
 
-    def __init__(self, directory: RunDirectory) -> None:
-        self._directory = directory
+    def __init__(self, directory: RunDirectory, while_reading: Callable[[], None] = lambda: None) -> None:
+        self._directory, self._while_reading = directory, while_reading
         self._journal = Writer(directory.journal)
         self._file = os.open(directory.journal, os.O_RDONLY | os.O_CLOEXEC)
         """Keeps the journal readable if it is unlinked."""
@@ -60,8 +61,9 @@ class JournalRecorder:
 
     def __iter__(self) -> Iterator[Mapping[str, Any]]:
         """Yield all events so far in order. May be called repeatedly."""
-        yield from Reader(f"/proc/self/fd/{self._file}").events()
-        yield from self._unwritten
+        for event in chain(Reader(f"/proc/self/fd/{self._file}").events(), self._unwritten):
+            self._while_reading()
+            yield event
 
     def close(self) -> None:
         """Close the journal. May be called twice."""

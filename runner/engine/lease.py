@@ -40,6 +40,10 @@ class LeaseRenewal:
         self._renewed_at = self._clock.now()
         self._send_renewal(self.lasts_s)
 
+    def postpone(self) -> None:
+        """Wait a whole interval before the next renewal, so that timeouts do not follow each other."""
+        self._renewed_at = self._clock.now()
+
     def renew_soon(self) -> None:
         """Force a renewal at the next ``renew_if_due``, because an agent may have missed the last one."""
         self._renewed_at = float("-inf")

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import queue
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from dataclasses import asdict, replace
 from math import inf
 from pathlib import Path
@@ -138,7 +137,7 @@ class LiveRun:
         self._names = tuple(node.name for node in plan.nodes)
         self._events: Events = queue.SimpleQueue()
         self.clock = clock or RunClock()
-        self.record = JournalRecorder(directory)
+        self.record = JournalRecorder(directory, self._keep_lease)  # judging can outlast the lease
         network = _network_for(plan, externally_controlled=led)
         self.driver = driver_of(network, folder=self._scenario.folder)
         self.deployment = self.driver if isinstance(self.driver, DeployedDriver) else None
@@ -314,10 +313,15 @@ class LiveRun:
 
     def _poll_during_sync(self) -> bool:
         """Renew the lease while a deployment's container events are read; return whether to stop waiting."""
-        if self.lease.is_active and not self.agent_lost and not self.is_down:
-            with suppress(LinkError):
-                self.if_reachable(self.lease.renew_if_due)
+        self._keep_lease()
         return self.is_abandoned
+
+    def _keep_lease(self) -> None:
+        if self.lease.due_in_s < 0 and not self.agent_lost and not self.is_down:
+            try:
+                self.if_reachable(self.lease.renew)
+            except LinkError:
+                self.lease.postpone()
 
     def announce(self, text: str) -> None:
         """Show a progress message to the user without writing it to the journal.

@@ -1,13 +1,13 @@
 """However late in a run an agent stops answering, the run has a verdict."""
 
 from functools import partial
-from itertools import count
+from itertools import count, pairwise
 
 from runner.engine.live_run import LiveRun
 from runner.engine.run import RunOptions, run_scenario
 from runner.networks.agents.link import LinkError
 from runner.scenario import load
-from tests.builders.simulated_engine import Clock, Driver, Hosts
+from tests.builders.simulated_engine import Clock, Driver, Hosts, simulated_run
 
 SCENARIO = {
     "seatrial": 1,
@@ -49,3 +49,12 @@ def test_a_timeout_at_any_request_leaves_a_verdict(monkeypatch, tmp_path):
         if not hosts.has_hung:
             break
     assert answers > 5
+
+
+def test_the_lease_is_renewed_while_a_slow_judge_reads_the_journal(monkeypatch, tmp_path):
+    with simulated_run(monkeypatch, tmp_path, **SCENARIO) as run:
+        run.live.follow_timeline(None)
+        for _ in run.live.record:
+            run.clock.pass_time(3.0)
+        renewals = [at for at, request, _ in run.hosts.asked if request == "renew"]
+        assert max(b - a for a, b in pairwise([*renewals, run.clock.t])) < run.live.lease.lasts_s
