@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Sequence
+from dataclasses import replace
 from itertools import dropwhile, groupby, pairwise
 from math import inf
 
 from runner.judge.decision.soundness import possible_results
-from runner.judge.evaluator import Evaluation
-from runner.judge.excuses import times_of
+from runner.judge.evaluator import Evaluation, Refutation
+from runner.judge.excuses import Excuse, times_of
 from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, predicates
 from runner.judge.findings.finding import Answer, Finding
 from runner.judge.findings.share import parse_share
@@ -28,8 +29,10 @@ WITNESS_SHARE = 0.25
 """The fraction of a window that must be in doubt to explain a missing log line."""
 
 
-def evaluation_of(window: Window, track: Track) -> Evaluation:
-    """Return the evaluation of a sampled condition, with the doubts that apply to it."""
+def evaluation_of(window: Window, track: Track, refutation: Refutation | None = None) -> Evaluation:
+    """Return the evaluation of a condition, with the doubts that apply to it."""
+    if track.cumulative:
+        return _of_history(window, track, refutation)
     frame, is_recovery = window.frame, window.phase == "after"
     signal = Signal(frame.sample_s, frame.least_hold_s if is_recovery else None).extend(track.all_results)
     # Outside a recovery, silence is a gap unless the condition is about responding.
@@ -37,9 +40,19 @@ def evaluation_of(window: Window, track: Track) -> Evaluation:
     doubt, noise = _doubt_of(window, track) | Spans(track.damaged), _noise(window, track)
     if is_recovery:
         doubt -= _lasting_leak(window, signal, doubt) - Spans(track.damaged)
-    missing = window.expectation.missing
+    due, missing, notice_s = window.due(track), window.expectation.missing, _notice_s(window, track)
+    return Evaluation(signal, frame, due, missing, doubt, noise, notice_s, counts_silence, refutation)
+
+
+def _of_history(window: Window, track: Track, refutation: Refutation | None) -> Evaluation:
+    """The last result covers the window as far as it was observed, and has used up ``missing``."""
+    frame, signal = replace(window.frame, tolerate_s=0.0), Signal(window.frame.sample_s)
+    if track.last and track.last.answer is Answer.HELD:
+        is_witnessed = track.awaits_witness and not track.has_capped_share
+        signal.feed(frame.opens, track.last)
+        signal.feed(window.end if is_witnessed else window.observed_until, track.last, continues=True)
     return Evaluation(
-        signal, frame, window.due(track), missing, doubt, noise, _notice_s(window, track), counts_silence
+        signal, frame, Spans([(frame.opens, max(frame.opens, window.end))]), refutation=refutation
     )
 
 
@@ -223,13 +236,22 @@ def explains_idleness(window: Window, track: Track) -> bool:
     return doubted_s > 0 and window.end - start - doubted_s < needed_s - window.frame.sample_s
 
 
-def excused(result: Resolution, window: Window, start: float, end: float) -> Resolution:
-    """Make a result unknown, and name the excuse that covers most of the period that decided it."""
-    rows = (row for row in window.frame.excuses if row.effect != "exempt" and row.scope != "everything")
+def main_excuse(window: Window, start: float, end: float) -> Excuse:
+    """Return the excuse that covers most of a period. Without any row, mild stalls are the cause."""
+    frame = window.frame
+    rows = (row for row in frame.excuses if row.effect != "exempt" and row.scope != "everything")
     row = max(rows, key=lambda row: min(row.end, end) - max(row.start, start), default=None)
-    cause = row.cause if row else window.frame.stalls.describe(start, end, window.frame.zero)
+    return row or Excuse(
+        "doubt", "liveness", start, end, frame.stalls.describe(start, end, frame.zero), REMEDY
+    )
+
+
+def excused(result: Resolution, excuse: Excuse | None) -> Resolution:
+    """Make a result unknown if it has an excuse, and name that."""
+    if excuse is None:
+        return result
     verdict = "but that proves nothing" if result.answer is Answer.HELD else "not counted as a violation"
-    return unknown(f"{result.reason}; {verdict}, because {cause}", row.remedy if row else REMEDY)
+    return unknown(f"{result.reason}; {verdict}, because {excuse.cause}", excuse.remedy)
 
 
 def _predicate(expression: That) -> Predicate | None:

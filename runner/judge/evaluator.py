@@ -9,16 +9,29 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from functools import cached_property
 from math import inf
+from typing import NamedTuple
 
-from runner.judge.excuses import times_of
+from runner.judge.excuses import Excuse, times_of
 from runner.judge.findings.finding import Answer
 from runner.judge.findings.spans import NEVER, Span, Spans
 from runner.judge.frame import Frame
 from runner.judge.host_stalls import HostStalls
 from runner.judge.observed.visibility import resolution_s
-from runner.judge.sample_results import EPSILON
+from runner.judge.sample_results import EPSILON, SampleResult
 from runner.judge.signals import Period, Seen, Signal
 from runner.judge.window_rules import Reading, Recovers, Recovery, Throughout, keeps_recurring, recurs_until
+
+
+class Refutation(NamedTuple):
+    """A failure that no tolerance or recovery makes up for: a counterexample, or a missed total."""
+
+    sample: SampleResult
+    excuse: Excuse | None = None
+
+    @property
+    def answer(self) -> Answer:
+        """Violated, unless the failure is in doubt."""
+        return Answer.UNKNOWN if self.excuse else Answer.VIOLATED
 
 
 @dataclass(frozen=True)
@@ -39,6 +52,7 @@ class Evaluation:
     """How long a failure has been going on when the condition first fails."""
     counts_silence: bool = True
     """Whether a brief silence is a failure rather than a gap."""
+    refutation: Refutation | None = None
 
     # -- readings
 
@@ -117,7 +131,10 @@ class Evaluation:
         With ``is_open_ended``, a failure that is in progress at the window's end may go on for ever.
         """
         frame, best = self.frame, self.best(doubt_passes=False)
-        if violations := list(Throughout(frame.tolerate_s, self.notice_s).violations(best)):
+        violations = list(Throughout(frame.tolerate_s, self.notice_s).violations(best))
+        if self.refutation:
+            return self.refutation.answer, violations
+        if violations:
             return Answer.VIOLATED, violations
         worst = self.worst(frame.sample_s)
         for answer, reading in ((Answer.VIOLATED, best), (Answer.UNKNOWN, worst)):
@@ -160,6 +177,8 @@ class Evaluation:
 
     def recovers(self) -> Answer:
         """Decide a window in which the condition must recover."""
+        if self.refutation:
+            return self.refutation.answer
         worst = self._rule.recovery(self.worst())
         rule = self._lenient_rule()
         best = rule.recovery(self.best(doubt_passes=True))
@@ -237,6 +256,10 @@ class Evaluation:
         if failing_since is not None and failing_since <= self.frame.closes:
             return t - failing_since <= 2 * resolution_s(self.frame.sample_s) + self.frame.sample_s
         return recovery.start is not None and not recovery.has_lasted and self.signal.awaits_proof
+
+    def awaits_end_of_leak(self, t: float) -> bool:
+        """Return whether a leak must be watched at ``t``, to see whether it outlasts the other faults."""
+        return bool(self._leak) and t < self._followed_until
 
     def _awaits_end(self, last: Period, t: float) -> bool:
         """Return whether something began in the window that is a failure only if it lasts."""

@@ -7,10 +7,11 @@ from collections.abc import Sequence
 from runner.judge import doubts
 from runner.judge import sample_results as rules
 from runner.judge.evaluator import Evaluation
-from runner.judge.expressions import conjuncts, predicates, progress_fact
+from runner.judge.expressions import conjuncts, progress_fact
 from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Span, Spans
+from runner.judge.refutations import refutation_of
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Track, Window
 from runner.predicates.predicate import Answer
@@ -18,18 +19,22 @@ from runner.predicates.predicate import Answer
 
 def resolve_invariant(window: Window, track: Track) -> Resolution:
     """Decide whether one condition held throughout its window."""
-    if track.cumulative:
-        return _resolve_cumulative(window, track)
-    evaluation = doubts.evaluation_of(window, track)
+    evaluation = doubts.evaluation_of(window, track, refutation_of(window, track))
     answer, failures = evaluation.throughout(is_open_ended=window.phase == "always")
+    if evaluation.refutation:
+        failure, excuse = evaluation.refutation
+        violation = _violation(window, track, failures) if failures else _refuted(window, failure)
+        return violation if answer is Answer.VIOLATED else doubts.excused(violation, excuse)
+    if track.cumulative:
+        return _unrefuted_history(window, track, answer)
     if answer is Answer.VIOLATED:
         return _violation(window, track, failures)
-    if failure := track.counterexample:  # however brief, it is not tolerated
-        return Resolution(Answer.VIOLATED, _timed_reason(window, failure), failed_at=failure.t)
     if answer is Answer.UNKNOWN:
         plain_answer, violations = evaluation.without_doubt().throughout()
         if plain_answer is Answer.VIOLATED:
-            return doubts.excused(_violation(window, track, violations), window, *violations[0])
+            return doubts.excused(
+                _violation(window, track, violations), doubts.main_excuse(window, *violations[0])
+            )
     if window.frame.cut_short:
         return window.incomplete()
     if answer is Answer.UNKNOWN:
@@ -80,7 +85,7 @@ def _violation(window: Window, track: Track, failures: Sequence[Span]) -> Resolu
         )
     if window.frame.tolerate_s:
         text += f", for longer than the tolerated {window.frame.tolerate_s:g} s"
-    failed_at, recurs = _failure_time(failed[0]), failed[0].is_gap
+    failed_at, recurs = failed[0].failed_at, failed[0].is_gap
     return Resolution(
         Answer.VIOLATED, text, distance=worst.distance, unit=worst.unit, failed_at=failed_at, recurs=recurs
     )
@@ -120,49 +125,36 @@ def _undecided_flaps(window: Window, samples: Sequence[SampleResult]) -> Resolut
     return None
 
 
-def _resolve_cumulative(window: Window, track: Track) -> Resolution:
-    """Decide a condition on the window's whole history by its last result.
+def _refuted(window: Window, failure: SampleResult) -> Resolution:
+    finding = failure.finding
+    return Resolution(
+        Answer.VIOLATED,
+        _timed_reason(window, failure),
+        distance=finding.distance,
+        unit=finding.unit,
+        caveats=finding.caveats,
+        failed_at=failure.failed_at,
+    )
 
-    An event that was seen is certain. That none was seen counts only if the window was observed to its end.
-    """
-    finding, frame = track.last, window.frame
-    if finding is None:
-        return window.incomplete() if frame.cut_short else rules.nothing_examined(())
-    unobserved = window.incomplete() if frame.cut_short else window.unobserved_end()
-    # With ``exactly`` or ``at most``, an unobserved event could change the result either way.
-    if unobserved and not frame.cut_short and any(one.has_capped_share() for one in predicates(track.that)):
-        return unobserved
-    if finding.answer is Answer.VIOLATED:
-        if track.awaits_witness and not frame.ran_to_plan:
-            return unknown(f"the run ended early: {finding.reason}", "repeat the run and let it finish")
-        if track.awaits_witness and unobserved:
-            return unobserved
-        failed_at = track.first_violated if track.is_irreversible else None
-        first = SampleResult(failed_at or min(frame.closes, window.end), finding)
-        return Resolution(
-            Answer.VIOLATED,
-            _timed_reason(window, first),
-            distance=finding.distance,
-            unit=finding.unit,
-            caveats=finding.caveats,
-            failed_at=_failure_time(first),
-        )
-    if frame.cut_short:
+
+def _unrefuted_history(window: Window, track: Track, answer: Answer) -> Resolution:
+    finding = track.last
+    if window.frame.cut_short:
         return window.incomplete()
-    if finding.answer is not Answer.HELD:
+    if finding is None:
+        return rules.nothing_examined(())
+    if finding.answer is Answer.UNKNOWN:
         return unknown(finding.reason, finding.remedy)._replace(coverage=finding.coverage)
-    if unobserved and not track.awaits_witness:
-        return unobserved
+    if answer is not Answer.HELD or finding.answer is not Answer.HELD:
+        return window.unobserved_end() or unknown(
+            f"the run ended early: {finding.reason}", "repeat the run and let it finish"
+        )
     unexamined = [node for node in window.still_starting() if node not in finding.nodes]
     if unexamined and track.awaits_witness and finding.per_node:
         return unknown(f"the run ended while {names(unexamined)} was starting", "let the run finish")
     return Resolution(
         Answer.HELD, finding.reason, distance=0.0, coverage=finding.coverage, caveats=finding.caveats
     )
-
-
-def _failure_time(sample: SampleResult) -> float | None:
-    return None if sample.finding.overall else sample.t
 
 
 def _timed_reason(window: Window, sample: SampleResult) -> str:

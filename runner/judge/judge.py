@@ -69,17 +69,15 @@ class Case:
     window: Window
     name: str
     stages: dict[str, Window] = field(default_factory=dict)
-    ramps: Window | None = None
-    """The conditions of a list that cover the whole of a staggered fault, although others do not."""
+    wider: list[Window] = field(default_factory=list)
+    """The windows of the conditions that claim more time than their list: a fault's ramps, or ``within``."""
     graces: list[Grace] = field(default_factory=list)
-    safety: Window | None = None
-    """The safety conditions without the grace period of ``within``. Only their violation counts."""
     is_interrupted: bool = False
     """Whether the next recovery decides in its place, if it has no result."""
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
-        return [self.window, *self.stages.values(), *self.graces, *filter(None, [self.ramps, self.safety])]
+        return [self.window, *self.stages.values(), *self.graces, *self.wider]
 
 
 @dataclass(frozen=True)
@@ -381,13 +379,16 @@ def _cases(
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
 
-    def window_for(conditions: Iterable[That], occurrence: str, *, at_once: bool = False) -> Window | None:
-        """Return the window that some of the expectation's conditions would have on their own."""
+    def windows_for(
+        conditions: Iterable[That], occurrence: str, like: Expectation = expectation
+    ) -> list[Window]:
+        """Return the window, if any, that some conditions would have on their own."""
         conditions = tuple(conditions)
-        part = replace(expectation, that=All(conditions), within=None if at_once else expectation.within)
+        part = replace(like, that=All(conditions))
         own = frames_of(part, index, proofs, units, rolling) if conditions else ()
-        same = (frame for frame in own if frame.occurrence == occurrence)
-        return next((Window(part, excuses.added_to(frame, part.phase)) for frame in same), None)
+        return [
+            Window(part, excuses.added_to(one, part.phase)) for one in own if one.occurrence == occurrence
+        ]
 
     cases, members = [], tuple(conjuncts(expectation.that))
     for frame in frames:
@@ -396,13 +397,14 @@ def _cases(
         if expectation.phase == "after" and frame.spans:
             case.stages = recovery.stage_windows(window)
         if frame.caveats:  # the window skips the times at which only a part of a staggered fault is active
-            alone = ((one, window_for([one], frame.occurrence)) for one in members)
-            whole = (one for one, own in alone if own and not own.frame.caveats)
-            case.ramps = window_for(whole, frame.occurrence)
+            alone = ((one, own) for one in members for own in windows_for([one], frame.occurrence))
+            case.wider += windows_for((one for one, own in alone if not own.frame.caveats), frame.occurrence)
         # The window of a call to ``expect()`` does not begin with its fault.
         if expectation.phase == "during" and expectation.within and not frame.origin:
             case.graces = [*graces(window)]
-            case.safety = window_for(filter(is_safety, members), frame.occurrence, at_once=True)
+            # ``within`` allows gaps, but no safety failure. The list's own window requires the coverage.
+            at_once = replace(expectation, within=None, missing=1.0)
+            case.wider += windows_for(filter(is_safety, members), frame.occurrence, at_once)
         cases.append(case)
     return cases
 
@@ -600,7 +602,7 @@ def _verdict(
             caveat = f"first met after {time.seconds:.1f} s, beyond 'within'; for a deadline, use 'available'"
             result = result._replace(caveats=(*result.caveats, caveat))
     is_timed = window.phase == "after" or case.graces
-    is_late = window is not case.safety and missed_deadline(expectation, result.causes)
+    is_late = window.expectation.within == expectation.within and missed_deadline(expectation, result.causes)
     if is_timed and result.answer is Answer.VIOLATED and not is_late:
         recovery_range_s = UNMEASURED
 
@@ -637,8 +639,6 @@ def _verdict(
 
 
 def _resolve_case(case: Case) -> tuple[Window, Resolution]:
-    """Return the window that decides a case, and its result. The fault's ramps may have a worse one."""
-    results = [(window, resolve(window)) for window in (case.window, case.ramps) if window]
-    if case.safety and (safety := resolve(case.safety)).answer is Answer.VIOLATED:
-        results.append((case.safety, safety))
+    """Return the window with the worst result, and that result."""
+    results = [(window, resolve(window)) for window in (case.window, *case.wider)]
     return min(results, key=lambda pair: SEVERITY[pair[1].answer])

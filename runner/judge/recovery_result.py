@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import takewhile
 
 from runner.judge import doubts
 from runner.judge import sample_results as rules
@@ -12,6 +11,7 @@ from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.other_faults import EDGE_S
+from runner.judge.refutations import refutation_of
 from runner.judge.sample_results import EPSILON, POLL_MORE, Resolution, SampleResult, unknown
 from runner.judge.window import Frame, Track, Window
 from runner.judge.window_rules import Recovery
@@ -21,10 +21,12 @@ from runner.predicates.predicate import Answer
 def resolve_recovery(window: Window, track: Track) -> Resolution:
     """Decide whether one condition of an ``after`` expectation recovered by its deadline."""
     frame = window.frame
-    if forbidden := track.counterexample or _forbidden_event(track):
-        return _violated(f"{_when(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
-    evaluation = doubts.evaluation_of(window, track)
+    evaluation = doubts.evaluation_of(window, track, refutation_of(window, track))
     answer = evaluation.recovers()
+    if evaluation.refutation:
+        failure, excuse = evaluation.refutation
+        violation = _violated(f"{_when(frame, failure.t)}: {failure.finding.reason}", failure)
+        return violation if answer is Answer.VIOLATED else doubts.excused(violation, excuse)
     if answer is Answer.HELD:
         return _unproved(window, track, evaluation.recovery) or _recovered(window, track, evaluation)
     if answer is Answer.VIOLATED:
@@ -32,21 +34,10 @@ def resolve_recovery(window: Window, track: Track) -> Resolution:
     if evaluation.without_doubt().recovers() is Answer.VIOLATED:
         relapse = evaluation.recovery.relapse
         since = relapse.lost_at if relapse else frame.opens
-        return doubts.excused(_failure(window, track, evaluation), window, since, window.end)
+        return doubts.excused(
+            _failure(window, track, evaluation), doubts.main_excuse(window, since, window.end)
+        )
     return _undecided(window, track, evaluation)
-
-
-def _forbidden_event(track: Track) -> SampleResult | None:
-    """Return the first report of an event from which there is no recovery, such as a crash."""
-    if not track.is_irreversible:
-        return None
-    since_last_met = takewhile(
-        lambda sample: sample.answer is not Answer.HELD, reversed(track.sample_results)
-    )
-    events = [
-        one for one in since_last_met if one.answer is Answer.VIOLATED and one.finding.silent_since is None
-    ]
-    return events[-1] if events else None
 
 
 def _unproved(window: Window, track: Track, recovery: Recovery) -> Resolution | None:

@@ -29,6 +29,11 @@ class SampleResult(NamedTuple):
         return self.finding.answer
 
     @property
+    def failed_at(self) -> float | None:
+        """The time of a failure. One that is about the whole run has none."""
+        return None if self.finding.overall else self.t
+
+    @property
     def is_gap(self) -> bool:
         """Whether a result was due at this sample, but is unknown."""
         return self.finding.answer is Answer.UNKNOWN and not self.finding.neutral

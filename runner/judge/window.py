@@ -87,6 +87,11 @@ class Track:
         """Whether the expression stays violated once it is."""
         return is_irreversible(self.that)
 
+    @property
+    def has_capped_share(self) -> bool:
+        """Whether an unobserved event could change the result either way, as under ``exactly``."""
+        return any(check.has_capped_share() for check in predicates(self.that))
+
     @cached_property
     def has_where(self) -> bool:
         """Whether the expression selects nodes by their facts."""
@@ -249,6 +254,8 @@ class Window:
             return True
         joint = self.so_far(self.joint_track)
         is_missed = joint.recovery.start is None and not joint.late_recovery.has_lasted
+        if is_missed and any(self.so_far(track).awaits_end_of_leak(t) for track in self._sampled):
+            return True
         return t < self.frame.excused_from and (is_missed or joint.awaits_recurrence(joint.recovery))
 
     def feed(self, view: View) -> None:
@@ -434,13 +441,17 @@ class Window:
         """Return the result of a window that the end of the run cut short."""
         return unknown(f"{self.frame.cut_short} before the window closed", self.frame.cut_short_remedy)
 
+    @property
+    def observed_until(self) -> float:
+        """The time of the last sample that showed anything."""
+        return self.last_snapshot.t if self.last_snapshot else self.frame.opens
+
     def unobserved_end(self) -> Resolution | None:
         """Return an unknown result if sampling stopped well before the window closed."""
-        last_sample_at = self.last_snapshot.t if self.last_snapshot else self.frame.opens
-        if not exceeds_resolution(self.end - last_sample_at, self.frame.sample_s):
+        if not exceeds_resolution(self.end - self.observed_until, self.frame.sample_s):
             return None
         remedy = "check the runner's load and its connection to the agents, then repeat the run"
-        return unknown(f"nothing was observed from {last_sample_at - self.frame.zero:.1f} s on", remedy)
+        return unknown(f"nothing was observed from {self.observed_until - self.frame.zero:.1f} s on", remedy)
 
 
 def _names_culprits(track: Track, finding: Finding) -> bool:

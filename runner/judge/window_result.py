@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from runner.judge import doubts, forced_stops, host_stalls
+from runner.judge import doubts, host_stalls, refutations
 from runner.judge.causes import causes_of
 from runner.judge.decision.soundness import FIX_CUSTOM_CODE
 from runner.judge.findings import advice
@@ -14,7 +14,7 @@ from runner.judge.invariant_result import resolve_invariant
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.recovery_result import resolve_recovery
 from runner.judge.sample_results import Resolution, samples, unknown
-from runner.judge.window import Track, Window
+from runner.judge.window import Window
 from runner.predicates.predicate import Answer
 
 
@@ -25,18 +25,11 @@ def resolve(window: Window) -> Resolution:
         return unknown(frame.why_unknown, frame.remedy)
     is_recovery = window.phase == "after"
     resolve_track = resolve_recovery if is_recovery else resolve_invariant
-    results = [_unless_excused(window, track, resolve_track(window, track)) for track in window.tracks()]
+    results = [resolve_track(window, track) for track in window.tracks()]
     member_results = results[-len(window.member_tracks) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
-    owed = [
-        _unless_forced(
-            window, Resolution(one.answer, one.reason, remedy=one.remedy), forced_stops.blamed(one)
-        )
-        for one in [window.unchecked]
-        if one
-    ]
     unsettled = filter(None, (doubts.unsettled_excess(window, track) for track in window.member_tracks))
-    resolution = worst([*errors, *results, *owed, *unsettled])
+    resolution = worst([*errors, *results, *_at_run_end(window), *unsettled])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(
@@ -51,24 +44,11 @@ def resolve(window: Window) -> Resolution:
     return _with_excuses(window, _with_evidence(window, resolution, member_results, caveats))
 
 
-def _unless_excused(window: Window, track: Track, result: Resolution) -> Resolution:
-    """Apply the excuses to a failure that stands, in any window. The evaluator does that for the others."""
-    if track.counterexample:
-        return _unless_forced(window, result, [frozenset([node]) for node in track.refuted_by])
-    finding = track.last if track.cumulative or track.is_irreversible else None
-    if finding is None or result.answer is not Answer.VIOLATED:
-        return result
-    if finding.silent_since is None and doubts.explains_history(window, track, finding):
-        return doubts.excused(result, window, window.onset, result.failed_at or window.end)
-    return _unless_forced(window, result, forced_stops.blamed(finding))
-
-
-def _unless_forced(window: Window, result: Resolution, parts: Sequence[frozenset[str]]) -> Resolution:
-    until = window.frame.run_end if result.failed_at is None else max(window.end, result.failed_at)
-    row = forced_stops.for_counterexample(window.forced_stops, parts, result.failed_at or until, until)
-    if result.answer is not Answer.VIOLATED or row is None:
-        return result
-    return unknown(f"{result.reason}; not counted as a violation, because {row.cause}", row.remedy)
+def _at_run_end(window: Window) -> list[Resolution]:
+    if (finding := window.unchecked) is None:
+        return []
+    result = Resolution(finding.answer, finding.reason, remedy=finding.remedy)
+    return [doubts.excused(result, refutations.excuse_at_run_end(window, finding))]
 
 
 def _with_excuses(window: Window, result: Resolution) -> Resolution:
@@ -76,7 +56,9 @@ def _with_excuses(window: Window, result: Resolution) -> Resolution:
     frame = window.frame
     if result.answer is Answer.HELD:
         is_doubted = any(doubts.explains_idleness(window, track) for track in window.member_tracks)
-        return doubts.excused(result, window, window.onset, window.end) if is_doubted else result
+        return doubts.excused(
+            result, doubts.main_excuse(window, window.onset, window.end) if is_doubted else None
+        )
     if result.answer is Answer.VIOLATED:
         failed_by = window.end if result.failed_at is None else result.failed_at
         for row in frame.excuses:
