@@ -74,6 +74,7 @@ class _Target:
 
     __slots__ = (
         "body",
+        "dispatched",
         "due_at",
         "entry",
         "exchange",
@@ -81,6 +82,7 @@ class _Target:
         "key",
         "next_height_query",
         "outcome",
+        "outcome_dispatched",
         "outcome_sent",
         "sent",
     )
@@ -90,6 +92,7 @@ class _Target:
         self.exchange: Exchange | None = None
         self.outcome: QueryResult | None = None  # not yet reported
         self.sent = self.outcome_sent = 0.0  # when the rounds of the last request and of ``outcome`` began
+        self.dispatched = self.outcome_dispatched = 0.0  # when those two requests were sent
         self.body: bytes | None = None  # last reported
         self.due_at = 0.0
         self.next_height_query: tuple[int | str, Query] | None = None  # a height and its query
@@ -359,6 +362,7 @@ class RoundObserver:
 
     def _send(self, target: _Target, query: Query, done: Callable[[QueryResult], None]) -> None:
         assert self._config is not None
+        target.dispatched = monotonic()
         exchange = self._router.ask(query, target.entry.timeout or self._config.timeout, done)
         target.exchange = exchange if exchange.done is not None else None  # it may have failed immediately
 
@@ -410,6 +414,7 @@ class RoundObserver:
             target.exchange = None  # the query is no longer in flight
             target.outcome = outcome
             target.outcome_sent = target.sent  # the start of the round in which the query was sent
+            target.outcome_dispatched = target.dispatched
             # A refused connection cost the node no work, and the node may be back long before the query's
             # next due time. So the query becomes due again at once.
             if outcome.why == "refused":
@@ -475,13 +480,14 @@ class RoundObserver:
         Return these fields of a sample, each keyed by query. The last two are omitted if they are empty.
 
         - ``answers``: True, or the reason why the query failed.
-        - ``bodies`` and ``stamps``: the response and its time, if the response has changed.
+        - ``bodies``, ``dispatched`` and ``stamps``: a changed response, and when it was requested and came.
         - ``asked``: the block height that was requested.
         - ``sent``: the start of the round in which the query was sent, if that was an earlier round.
         """
         answers: dict[str, bool | str] = {}
         bodies: dict[str, str] = {}
         timestamps: dict[str, float] = {}
+        dispatched: dict[str, float] = {}
         heights: dict[str, int | str] = {}
         sent_at: dict[str, float] = {}
         statuses: dict[str, int] = {}
@@ -502,7 +508,10 @@ class RoundObserver:
                 target.body = body
                 bodies[target.key] = body.decode("utf-8", "replace")
                 timestamps[target.key] = outcome.at
+                dispatched[target.key] = target.outcome_dispatched
         fields: dict[str, Any] = {"answers": answers, "bodies": bodies, "stamps": timestamps}
+        if dispatched:
+            fields["dispatched"] = dispatched
         if heights:
             fields["asked"] = heights
         if statuses:

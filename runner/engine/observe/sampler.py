@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from runner.engine.observe import poll_times
 from runner.engine.observe.node_facts import WallOf, initial_states
 from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import UNWATCHED, Queries, WatchedFacts, sampling_interval_s
@@ -94,6 +95,12 @@ class Sampler:
             self._edges = [edge for edge in self._edges if edge >= t - NEAR_EDGE_S]
             if any(edge <= t + took_s + NEAR_EDGE_S for edge in self._edges):
                 event["answered_s"] = self._response_times_s(sample, nodes)
+                event["polls_s"] = {
+                    name: poll_times.by_fact(
+                        sample, entry, [one.definition for one in self.records[name].queries]
+                    )
+                    for name, entry in nodes.items()
+                }
         if hosts := sample.get("hosts"):
             event["hosts"] = {host: at and round(t + at - sample["at"], 6) for host, at in hosts.items()}
         self._add_logged_values(event)

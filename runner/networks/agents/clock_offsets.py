@@ -72,7 +72,7 @@ def convert_timestamps(message: Mapping[str, Any], move: TimeConverter) -> dict[
         if isinstance(converted.get(section), Mapping) and "at" in converted[section]:
             converted[section] = {**converted[section], "at": move(converted[section]["at"])}
     # These sections of a sample map each query or node to a timestamp.
-    for section in ("stamps", "sent", "born"):
+    for section in ("dispatched", "stamps", "sent", "born"):
         if isinstance(converted.get(section), Mapping):
             converted[section] = {
                 key: move(value) if _is_number(value) else value for key, value in converted[section].items()

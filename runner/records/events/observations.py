@@ -45,6 +45,7 @@ class SampleEvent(FromHost):
     swept: NotRequired[float]
     took_s: NotRequired[float]
     answered_s: NotRequired[Mapping[str, float]]
+    polls_s: NotRequired[Mapping[str, Mapping[str, Sequence[float]]]]
     hosts: NotRequired[Mapping[str, float | None]]
     processes: NotRequired[Mapping[str, str]]
     born: NotRequired[Mapping[str, float | None]]
