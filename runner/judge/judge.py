@@ -131,6 +131,8 @@ def judge(
         scenario = replace(scenario, expect=tuple(one for one in scenario.expect if one.name == RECOVERY))
     # The workload checks excuse a node that is still recovering from a fault, for at most this long.
     index.loads.recovery_s = _longest_recovery_s(scenario, units)
+    if scenario.network.deploy is not None:
+        index.processes.extend_deployment(index.zero or 0.0)
     index.config_only = {
         (node, name)
         for group in scenario.network.groups
@@ -297,7 +299,6 @@ def _evaluate_windows(
 def _new_history(scenario: Scenario, index: JournalIndex) -> History:
     history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
-    history.memory.is_deployment = scenario.network.deploy is not None
     return history
 
 
@@ -434,6 +435,7 @@ def view_of(
     occurrence: str = "",
     deadline: float = inf,
     seam: float = inf,
+    is_failover: bool = False,
 ) -> View:
     """Build the view on which predicates are evaluated: the history, as of the snapshot ``now``.
 
@@ -469,6 +471,7 @@ def view_of(
         reopened=reopened,
         deadline=deadline,
         seam=seam,
+        is_failover=is_failover,
     )
 
 
@@ -544,6 +547,7 @@ def _window_view(
         occurrence=frame.occurrence,
         deadline=frame.deadline,
         seam=frame.event_period[1] if frame.event_period and window.phase == "during" else inf,
+        is_failover=isinstance(window, Grace),
     )
 
 

@@ -7,11 +7,10 @@ from dataclasses import replace
 from math import ceil, inf
 
 from faults.fields import DurationField
+from runner.judge.decision import duties, time_alignment
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import names
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.node_states import Duty, State
 from runner.judge.observed.quorum_period import QuorumPeriod
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.predicates.chain.chain_safety import Agree
@@ -44,7 +43,7 @@ class KeepsUp(Agree):
     def examine(self, view: View) -> Evidence:
         """Compare the targets with the present lag."""
         estimator = view.memory.interval_estimators.get(self.per or self.fact)
-        since = view.now.t - RESOLUTION_S - view.memory.visibility.poll_interval_s(self.fact)
+        since = view.now.t - RESOLUTION_S - time_alignment.max_age_s(view.memory, self.fact)
         gain = sum(gain for t, gain in estimator.rises if t > since) if estimator else 0
         return Agree.examine(
             self.model_copy(update={"lag": max(1 if self.lag is None else self.lag, ceil(gain))}), view
@@ -100,7 +99,7 @@ class AvailableInFaults(Available):
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Report an outage of a healthy quorum."""
         period, works = present_quorum(view), required_work(view, self.fact)
-        faults = _fault_times(period, view).overlapping(view.now.t, view.now.t)
+        faults = duties.fault_times(view, period.rolls).overlapping(view.now.t, view.now.t)
         for work in works if faults and period.healthy and not period.is_slowed else ():
             evidence = self._examine_work(work, period, faults[0][0], view)
             if evidence and evidence.counterexample:
@@ -138,20 +137,3 @@ class AvailableInFaults(Available):
                         f"{work.symptom} in the last {idle_s:.0f} s of {name}; a fault must last longer "
                         f"than {self.within} to show whether the quorum takes over"
                     )
-
-
-def _fault_times(period: QuorumPeriod, view: View) -> Spans:
-    """Return when faults are active. A step that restarts nodes lasts until they have started."""
-    states, now = view.memory.states, view.now.t
-    restarts = (
-        states.exempt(node, Duty.RESPOND) - states.spans(node, State.ABSENT)
-        for node in states.unsettled(now, now)
-    )
-    faults = Spans([*view.memory.faults, *period.rolls])
-    return faults | Spans(
-        (end, until)
-        for spans in restarts
-        for since, until in spans.overlapping(now, now)
-        for _, end in faults.overlapping(since - view.sample_s, since)
-        if end <= since
-    )

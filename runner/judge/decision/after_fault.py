@@ -7,7 +7,6 @@ observed since the fault, the outcome is pending while the run should wait, and 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from runner.judge.findings.evidence import NodeEvidence, Observed
@@ -27,15 +26,6 @@ def is_in(view: View, node: str, states: Iterable[State]) -> bool:
     return any(view.now.t in view.memory.states.spans(node, state) for state in states)
 
 
-def is_catching_up(view: View, node: str, fact: str, *, is_behind: bool) -> bool:
-    """Return whether a new process still has time to regain its blocks. Each new peak renews that time."""
-    since = view.process(node).started
-    if is_behind:  # only a new peak is a rise, as a replay may start over for ever
-        reports = (one for one in view.memory.values(fact, node, since) if one[0] > since)
-        since, _ = max(reports, key=itemgetter(1), default=(since, 0))
-    return view.now.t < since + STARTUP_GRACE_S or is_in(view, node, STARTING)
-
-
 def owing(view: View, nodes: Iterable[str], exempt: Iterable[State] = STOPPED) -> dict[str, float]:
     """Return the nodes that owe an observation, each with the time from which one counts.
 
@@ -47,6 +37,14 @@ def owing(view: View, nodes: Iterable[str], exempt: Iterable[State] = STOPPED) -
         return {}
     last = max(times)
     return {node: max(last, view.process(node).started) for node in nodes if not is_in(view, node, exempt)}
+
+
+def owing_in_window(view: View, nodes: Iterable[str]) -> dict[str, float]:
+    """Return the same for ``always``; for another window, only the nodes that restarted before it closed."""
+    due = owing(view, nodes)
+    if view.phase == "always":
+        return due
+    return {node: t for node in due if (t := view.process(node, view.until).started) >= view.begun}
 
 
 def awaited(view: View, node: str, since: float, text: str, interval_s: float = 0.0) -> NodeEvidence:

@@ -11,6 +11,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from runner.judge.observed.log_index import LINE_DATING_S
+from runner.judge.observed.node_states import State
 from runner.judge.observed.placement import Side, side_of
 from runner.judge.observed.planned_halts import DATING_S
 
@@ -72,15 +73,28 @@ class ClaimedPeriod:
         start = min(view.begun, self.start) if ends_stop and view.phase == "after" else self.start
         return start <= t <= view.until
 
-    def has_report(self, date: float) -> bool:
+    def has_report(self, date: float, fact: str) -> bool:
         """Return whether a report can refute the window's claim about what survives its fault."""
-        is_inside = self._memory.placement.answered(self._node, date) >= self.start
+        is_inside = self._memory.placement.answered(self._node, date, fact) >= self.start
         is_new = any(date > one.predecessor_until for one in self.new_processes)
-        return (is_inside or is_new) and not self.is_later(date)
+        return (is_inside or is_new) and not self.is_later(date, fact)
 
-    def is_later(self, date: float) -> bool:
+    def is_later(self, date: float, fact: str) -> bool:
         """Return whether a report belongs to the recovery that follows the window."""
-        return self._view.seam < inf and self._memory.placement.answered(self._node, date) >= self._view.seam
+        return (
+            self._view.seam < inf
+            and self._memory.placement.answered(self._node, date, fact) >= self._view.seam
+        )
+
+    def has_read(self, sent: float) -> bool:
+        """Return whether a member answered a read in the period. A paused one answers as it resumes."""
+        view, states = self._view, self._memory.states
+        if sent > view.now.t or sent in states.spans(self._node, State.ABSENT):
+            return False
+        stops = (
+            states.spans(self._node, State.STOPPED).overlapping(sent, sent) if view.phase == "after" else ()
+        )
+        return max([sent, *(end + view.sample_s / 2 for _, end in stops)]) >= view.since
 
     def lines(self, pattern: str, *, is_forbidden: bool) -> Iterator[tuple[Line, bool]]:
         """Yield the matching log lines that may belong to the period, each with whether that is certain."""

@@ -39,11 +39,11 @@ def counters(view: View, fact: str) -> dict[str, Series[float]]:
 
 def hidden_count(view: View, node: str, fact: str) -> float:
     """Return what a ``…_total`` lacks if it was reset at the restarts across which it did not fall."""
-    series = view.memory.series(fact).get(node) if fact.endswith(COUNTER_SUFFIX) else None
+    processes = [one for one in view.successors(node) if one.started > view.memory.first_fault]
+    series = view.memory.series(fact).get(node) if processes and fact.endswith(COUNTER_SUFFIX) else None
     if series is None:
         return 0.0
-    processes = [one for one in view.successors(node) if one.started > view.memory.first_fault]
-    falls = [fall.t for fall in view.memory.decreases.get(fact, ()) if fall.node == node] if processes else []
+    falls = [fall.t for fall in view.memory.decreases.get(fact, ()) if fall.node == node]
     hidden = 0.0
     for process, end in zip(processes, [*(one.started for one in processes[1:]), view.now.t], strict=False):
         seen_at, stopped = view.first_after(node, fact, process.started), process.predecessor_stopped
@@ -51,6 +51,11 @@ def hidden_count(view: View, node: str, fact: str) -> float:
         if is_reported and not any(view.last_before(node, stopped) < t <= seen_at for t in falls):
             hidden += series.before(process.predecessor_until) or 0.0
     return hidden
+
+
+def restart_count(view: View, node: str) -> int:
+    """Return how often a node has restarted since the timeline began."""
+    return sum(process.started >= view.zero for process in view.successors(node))
 
 
 def new_values(view: View, fact: str) -> Mapping[str, Series[float]]:

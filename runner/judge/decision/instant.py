@@ -49,6 +49,8 @@ class Instant:
     """In ``after``, the latest time at which a recovery may begin."""
     seam: float = field(default=float("inf"), kw_only=True)
     """In ``during``, the time from which observations belong to the recovery."""
+    is_failover: bool = field(default=False, kw_only=True)
+    """Whether a ``during`` is being timed: like ``after``, but from an onset and with its own exemptions."""
 
     @property
     def sample_s(self) -> float:
@@ -62,11 +64,8 @@ class Instant:
 
     @property
     def has_deadline(self) -> bool:
-        """Whether the window's own time limit replaces the start-up grace.
-
-        A failover is timed like ``after``, but from an onset, and with the exemptions of its ``during``.
-        """
-        return self.phase in ("after", "before") and self.onset is None
+        """Whether the window's own time limit replaces the start-up grace."""
+        return self.phase in ("after", "before") and not self.is_failover
 
     def is_running(self, node: str) -> bool:
         """Return whether a node counts as running, so that checks apply to it.
@@ -83,16 +82,6 @@ class Instant:
             absent = self.memory.states.spans(node, State.ABSENT) if self.phase == "after" else ()
             return self.has_deadline and self.since + self.sample_s not in absent
         return node_view.status == "running"
-
-    def running_since(self, node: str) -> float:
-        """Return when a running node came back from its last downtime; -inf if it had none."""
-        downtimes = self.memory.down.get(node)
-        return (downtimes[-1][1] if downtimes else None) or float("-inf")
-
-    def ran_between(self, node: str, start: float, end: float) -> bool:
-        """Return whether a node was running at some time in a period."""
-        downtimes = self.memory.down.get(node, ())
-        return not any(since <= start and (until is None or until >= end) for since, until in downtimes)
 
     def allows_gaps(self, periods: Iterable[Span]) -> bool:
         """Return whether the periods together fit into the ``missing`` share of the window so far."""

@@ -1,36 +1,43 @@
-"""The time in which a node that is recovering from a fault need not serve reads."""
+"""When a node owes reads: not during its faults, and not while it recovers from them."""
 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from runner.judge.decision.view import View
 from runner.judge.findings.share import names
+from runner.judge.findings.spans import Spans
 from runner.judge.observed.node_states import State
 from runner.judge.observed.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span
 from runner.workload.history import WorkloadHistories
 
 
-def unavailable(view: View, node: str) -> list[Span]:
-    """Return the periods in which a node need not serve reads, with those that only samples show."""
+def owed(view: View, node: str, period: Span, excused: Iterable[Span]) -> Spans:
+    """Return the parts of a period, outside the ``excused`` times, in which a node had to serve reads."""
     states = view.memory.states
     behind = states.spans(node, State.CATCHING_UP) | states.spans(node, State.ABSENT)
-    return [*view.memory.loads.excused.get(node, ()), *behind]
+    return Spans([period]) - Spans([*view.memory.loads.excused.get(node, ()), *behind, *excused])
 
 
-def recoveries(loads: WorkloadHistories, node: str, reads: Sequence[float]) -> list[Span]:
+def elections(loads: WorkloadHistories) -> list[Span]:
+    """Return the times after each start and end of a fault, in which a store may have no leader."""
+    return [(t, t + STARTUP_GRACE_S) for edges in loads.faults.values() for t in edges]
+
+
+def recoveries(loads: WorkloadHistories, node: str, served: Iterable[float]) -> list[Span]:
     """Return the periods in which a node served no reads, but is excused because it was still recovering.
 
     A node is always excused during a fault, and for a start-up grace after it (``loads.excused``). A slow
     node may need longer. That extra time is excused too, if it ends by the recovery deadline and the node
-    does serve again. ``reads`` has the sorted times of the reads that the node served.
+    does serve again. ``served`` has the times of the reads that the node served.
 
     For example, if the grace ends at 20 s and the next read is at 26 s, the period is (20, 26). If the
     deadline was at 25 s, there is no such period.
     """
     intervals: list[Span] = []
     excused = loads.excused.get(node, ())
+    reads = sorted(served) if excused and loads.recovery_s > STARTUP_GRACE_S else []
     for grace_end in sorted({end for _, end in excused}):
         next_read = bisect_left(reads, grace_end)
         if next_read == len(reads):  # the node never served again

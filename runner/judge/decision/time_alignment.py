@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING
 
 from runner.judge.findings.evidence import NodeEvidence, Observed
+from runner.judge.observed.visibility import resolution_s
 
 if TYPE_CHECKING:
     from runner.judge.decision.instant import Instant
@@ -18,6 +19,40 @@ def polled_at(memory: FactHistory, node: str, fact: str, t: float) -> float:
     polls = memory.visibility.polls.get(fact, {}).get(node, ())  # none if it comes with every sample
     arrived = bisect_right(polls, t, key=lambda poll: poll[1])
     return polls[arrived - 1][0] if arrived else t
+
+
+def max_age_s(memory: FactHistory, fact: str) -> float:
+    """Return by how much a value of a fact can normally be older than its sample."""
+    return memory.visibility.poll_interval_s(fact)
+
+
+def precision_s(memory: FactHistory, fact: str) -> float:
+    """Return how long a change of a fact can take to show."""
+    return max(memory.sample_s, max_age_s(memory, fact))
+
+
+def settling_s(memory: FactHistory, fact: str) -> float:
+    """Return the time after a change in which reports of a fact may differ because of polling alone."""
+    return resolution_s(memory.sample_s) + max_age_s(memory, fact)
+
+
+def current_from(memory: FactHistory, node: str, fact: str, t: float) -> float:
+    """Return the date from which a node's value is not left over from before ``t``; inf if not yet."""
+    return memory.visibility.first_current(node, fact, t)
+
+
+def changed_after(memory: FactHistory, node: str, fact: str, date: float) -> float:
+    """Return how early a value may have been reached, if the report at ``date`` ended a gap."""
+    gaps = memory.visibility.interruptions(node, fact)
+    return next((start for start, end in gaps if start < date <= end), date)
+
+
+def polls_before(memory: FactHistory, node: str, fact: str, t: float) -> Iterator[tuple[float, object]]:
+    """Yield the times and values of a rarely polled fact before ``t``, the latest first."""
+    for requested, arrived in reversed(memory.visibility.polls.get(fact, {}).get(node, ())):
+        if requested < t and (values := memory.values(fact, node, arrived)):
+            t = requested
+            yield requested, values[0][1]
 
 
 def _stale_poll_times(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:

@@ -7,6 +7,7 @@ from itertools import pairwise
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
+from runner.judge.decision import time_alignment
 from runner.judge.decision.claimed_period import COMMAND_S
 from runner.judge.observed.visibility import exceeds_resolution, resolution_s
 
@@ -32,7 +33,9 @@ class ValueChanges:
     def __iter__(self) -> Iterator[ValueChange]:
         view = self._view
         opening = (
-            view.last_before(self._node, view.since) if view.phase in ("during", "after") else view.since
+            view.last_before(self._node, view.since, self._fact)
+            if view.phase in ("during", "after")
+            else view.since
         )
         baseline_date, is_opening_excused = self._baseline_date(opening)
         processes = self._claimed.new_processes
@@ -45,14 +48,18 @@ class ValueChanges:
                 opening, baseline_date = max(opening, until), max(baseline_date, until)
         reports = self._memory.values(self._fact, self._node, opening)
         for (_, old), (date, new) in pairwise(reports):
-            if old == new or self._claimed.is_later(date):
+            if old == new or self._claimed.is_later(date, self._fact):
                 continue
             if date > baseline_date:
                 yield ValueChange(f"changed from {old} to {new} at {view.at(date)}")
             elif not is_opening_excused:
                 yield ValueChange(f"changed from {old} to {new}", "possibly before the window")
         for one in self._memory.decreases.get(self._fact, ()):
-            if one.node == self._node and one.t > baseline_date and not self._claimed.is_later(one.t):
+            if (
+                one.node == self._node
+                and one.t > baseline_date
+                and not self._claimed.is_later(one.t, self._fact)
+            ):
                 yield ValueChange(f"{one.text} at {view.at(one.t)}")
 
     def _baseline_date(self, opening: float) -> tuple[float, bool]:
@@ -119,7 +126,7 @@ class ValueChanges:
     def _changes_elsewhere(self, start: float, end: float) -> Iterator[tuple[float, object, object]]:
         """Yield the changes before the window in the processes that were running at ``start``."""
         view, memory = self._view, self._memory
-        margin_s = resolution_s(view.sample_s) + memory.visibility.poll_interval_s(self._fact)
+        margin_s = time_alignment.settling_s(memory, self._fact)
         for node in (node for node in view.roster.members if node != self._node):
             successors = view.successors(node)
             back = (self._first_report(node, one) for one in successors if one.started < start)

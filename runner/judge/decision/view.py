@@ -42,9 +42,9 @@ class View(Instant):
         """Return the period that the window claims at a node."""
         return ClaimedPeriod(self, node)
 
-    def last_before(self, node: str, edge: float) -> float:
+    def last_before(self, node: str, edge: float, fact: str = "") -> float:
         """Return the date of a baseline: that up to which a node's reports certainly precede an edge."""
-        return self.memory.placement.last_before(node, edge)
+        return self.memory.placement.last_before(node, edge, fact)
 
     def first_after(self, node: str, fact: str, edge: float) -> float:
         """Return the date of a witness: that from which a node's value certainly follows an edge."""

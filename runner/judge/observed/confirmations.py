@@ -34,6 +34,11 @@ class Denial(NamedTuple):
     restart: float | None
     """The restart since which the node has not served the block, if it restarted."""
 
+    @property
+    def is_final(self) -> bool:
+        """Whether the same process had served the block, so that catching up cannot explain its absence."""
+        return self.restart is None
+
 
 class Confirmations:
     """The blocks of one fact that were read again at one node."""

@@ -133,8 +133,6 @@ class FactHistory:
         """Fact → its longest normal pause between rises, if the whole journal shows irregular rises."""
         self.random_facts: frozenset[str] = frozenset()
         """The facts that are declared to rise at random intervals."""
-        self.is_deployment = False
-        """Whether the run deployed its nodes, so that their earliest exits belong to it."""
         self.has_final_audit = False
         """Whether the journal's version has a final audit."""
         self.audited: set[str] = set()
@@ -165,7 +163,7 @@ class FactHistory:
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}
         self.placement = Placement(proxy(self))  # judging must create no reference cycle
-        self.reorgs = Reorgs(self.restarts)
+        self.reorgs = Reorgs(self.placement)
         self.states = NodeStates()
         self.down: dict[str, list[tuple[float, float | None]]] = {}
         """Node → the periods of ``states`` so far in which it owed no response. None: it has not ended."""

@@ -7,7 +7,7 @@ to its response. A report whose poll spans an edge is ambiguous, so it is never 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from enum import Enum
 from math import inf, nextafter
 from typing import NamedTuple, Protocol
@@ -18,6 +18,10 @@ from runner.judge.observed.visibility import Visibility
 
 START_NOTICED_S = 1.0
 """How late an agent may notice a process that a platform has started."""
+
+
+Polls = Mapping[str, Mapping[str, Sequence[float]]]
+"""Node → fact → when its query was sent and answered, in seconds from the date."""
 
 
 class Side(Enum):
@@ -65,15 +69,30 @@ class Placement:
         self._run = run
         self._dates: list[float] = []
         self._durations_s: dict[float, tuple[float | None, Mapping[str, float]]] = {}
+        self._polls: dict[float, Polls] = {}
         self._successors: dict[tuple[str, float], Process] = {}
 
-    def record(self, date: float, took_s: float | None, answered_s: Mapping[str, float]) -> None:
-        """Record how long a sample's responses took: at most, and at the nodes for which that is known."""
+    def record(
+        self, date: float, took_s: float | None, answered_s: Mapping[str, float], polls_s: Polls
+    ) -> None:
+        """Record how long a sample's responses took: at most, and by node and fact where that is known."""
         self._dates.insert(bisect_right(self._dates, date), date)
         self._durations_s[date] = took_s, answered_s
+        if polls_s:
+            self._polls[date] = polls_s
 
-    def answered(self, node: str, date: float) -> float:
-        """Return the end of the interval of a node's report."""
+    def _poll_s(self, node: str, date: float, fact: str) -> Sequence[float] | None:
+        return self._polls[date].get(node, {}).get(fact) if date in self._polls else None
+
+    def sent(self, node: str, date: float, fact: str) -> float:
+        """Return the start of the interval of a node's report."""
+        poll_s = self._poll_s(node, date, fact)
+        return date + poll_s[0] if poll_s else date
+
+    def answered(self, node: str, date: float, fact: str = "") -> float:
+        """Return the end of the interval of a node's report of a fact; by default, of all its facts."""
+        if poll_s := self._poll_s(node, date, fact):
+            return date + max(0.0, poll_s[1])
         took_s, by_node = self._durations_s.get(date, (0.0, {}))
         if (own_s := by_node.get(node, took_s)) is not None:
             return date + own_s
@@ -85,13 +104,13 @@ class Placement:
         stops = self._run.states.spans(node, State.STOPPED).overlapping(t, t)
         return max((end for start, end in stops if t > start + self._run.sample_s), default=t)
 
-    def last_before(self, node: str, edge: float) -> float:
+    def last_before(self, node: str, edge: float, fact: str = "") -> float:
         """Return the date up to which a node's reports certainly precede an edge."""
         latest = bisect_right(self._dates, edge) - 1
         if latest < 0:
             return edge
         date = self._dates[latest]
-        answered = self.answered(node, date)
+        answered = self.answered(node, date, fact)
         return nextafter(date, -inf) if answered >= edge and answered > date else edge
 
     def first_after(self, node: str, fact: str, edge: float) -> float:
@@ -114,6 +133,15 @@ class Placement:
         if self._dates and self._dates[-1] > started:
             self._successors[node, started] = process
         return process
+
+    def may_span_restart(self, node: str, fact: str, earlier: float, later: float) -> bool:
+        """Return whether the reports of two dates may come from different processes."""
+        for process in self.successors(node):
+            is_exit_known = process.predecessor_exited < process.started
+            old_until = process.predecessor_until if is_exit_known else process.started - START_NOTICED_S
+            if self.sent(node, earlier, fact) < process.started and later > old_until:
+                return True
+        return False
 
     def side_of_wipe(self, node: str, date: float, commanded: float) -> Side:
         """Place a node's response relative to the loss of its disk."""

@@ -266,6 +266,10 @@ class ProcessIndex:
             self.crashes.remove(crash)
             self.suspects.append(crash)
 
+    def extend_deployment(self, until: float) -> None:
+        """Count the exits that the agents saw before ``until`` as exits during the deployment."""
+        self.deployment_exits.update(one.node for one in (*self.crashes, *self.suspects) if one.t < until)
+
     def watched_until(self, node: str) -> float:
         """Return the time up to which a crash of this node would certainly have been noticed.
 

@@ -8,11 +8,13 @@ as one.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from math import inf
 from typing import NamedTuple
 
+from runner.judge.observed.placement import Placement
 from runner.judge.observed.snapshot import EMPTY, Point
 
 REREAD_SAMPLES = 6
@@ -71,7 +73,8 @@ class _Reorg:
 
 
 class _NodeReorgs:
-    def __init__(self) -> None:
+    def __init__(self, may_span_restart: Callable[[float, float], bool]) -> None:
+        self._may_span_restart = may_span_restart
         self.reorgs: list[_Reorg] = []
         self.tip = -1
         """The node's current height."""
@@ -91,16 +94,16 @@ class _NodeReorgs:
         """The greatest height that the node's current chain may have reached."""
         self._tip_seen_at = -inf
 
-    def take(self, t: float, points: Sequence[Point], tip: Point | None, restarts: Sequence[float]) -> None:
+    def take(self, t: float, points: Sequence[Point], tip: Point | None) -> None:
         """Update the node's chain from one report at the time ``t``, and record the reorgs that it reveals.
 
         ``points`` are the reported blocks, and ``tip`` is the head block if it was reported. Each is (height,
-        hash). ``restarts`` are the times of the node's restarts.
+        hash).
         """
         # ``self.tip`` is still the node's height from before this report.
         tip_height = tip[0] if tip else self.tip
         if tip_height < self.tip:
-            self._record_fall(t, tip_height, restarts)
+            self._record_fall(t, tip_height)
         for height, digest in points:
             self._store_block(t, height, digest, tip_height)
         if tip:
@@ -115,14 +118,13 @@ class _NodeReorgs:
             self._top = max(self._top, self.tip)
             self._tip_seen_at = t
 
-    def _record_fall(self, t: float, new_height: int, restarts: Sequence[float]) -> None:
+    def _record_fall(self, t: float, new_height: int) -> None:
         """Record that the node's height fell from ``self.tip`` to ``new_height`` in the report at ``t``.
 
         If the node has just restarted, it may only be replaying its chain. That is recorded as a *rewind*.
         Any other fall is a reorg: a fall from 12 to 9, for example, abandons the blocks 10 to 12.
         """
-        # The restart may be recorded up to a second after this report.
-        if any(self._tip_seen_at < restart <= t + 1 for restart in restarts):
+        if self._may_span_restart(self._tip_seen_at, t):
             former_tip = max(self.tip, self.rewind.former_tip if self.rewind else 0)
             self.rewind = _Rewind(t, former_tip, replayed_to=-1, checked_at=t)
             return
@@ -301,8 +303,8 @@ class _NodeReorgs:
 class Reorgs:
     """The reorgs of all nodes. Reports are only queued until a depth is needed, which is rare."""
 
-    def __init__(self, restarts: Mapping[str, Sequence[float]]) -> None:
-        self._restarts = restarts
+    def __init__(self, placement: Placement) -> None:
+        self._placement = placement
         self._queued: list[tuple[float, Sequence[str], Sequence[Point], Point | None]] = []
         self._nodes: dict[str, _NodeReorgs] = {}
 
@@ -328,7 +330,7 @@ class Reorgs:
         sampling interval.
         """
         self._catch_up()
-        node_reorgs = self._nodes.get(node) or _NodeReorgs()
+        node_reorgs = self._nodes.get(node) or self._empty(node)
         search_s = SEARCH_SAMPLES * sample_s
         depths = [
             Depth(*node_reorgs.bounds(reorg), searching=now - reorg.noticed_at < search_s)
@@ -360,11 +362,14 @@ class Reorgs:
     def routine_depth(self, node: str, since: float, until: float) -> Depth | None:
         """Return the depth of the reorgs that may precede ``until``, if the node has them all the time."""
         self._catch_up()
-        own = self._nodes.get(node) or _NodeReorgs()
+        own = self._nodes.get(node) or self._empty(node)
         earlier = [reorg for reorg in own.reorgs if reorg.happened_after <= until]
         if len(earlier) < ROUTINE_REORGS or own.rewind:
             return None
         return deepest(*(Depth(*own.bounds(reorg)) for reorg in earlier if reorg.noticed_at >= since))
+
+    def _empty(self, node: str) -> _NodeReorgs:
+        return _NodeReorgs(partial(self._placement.may_span_restart, node, "head"))
 
     def _catch_up(self) -> None:
         """Process the queued reports of blocks, and empty the queue."""
@@ -373,7 +378,7 @@ class Reorgs:
                 node_reorgs = self._nodes.get(node)
                 # A report without blocks marks a disk wipe: forget the node's blocks, but keep its reorgs.
                 if node_reorgs is None or not points:
-                    self._nodes[node] = _NodeReorgs()
+                    self._nodes[node] = self._empty(node)
                     self._nodes[node].reorgs = node_reorgs.reorgs if node_reorgs else []
-                self._nodes[node].take(t, points, tip, self._restarts.get(node, ()))
+                self._nodes[node].take(t, points, tip)
         self._queued.clear()

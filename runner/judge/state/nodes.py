@@ -253,7 +253,9 @@ class NodeTracker:
         t, entries, names = float(event["t"]), event.get("nodes") or {}, tuple(names)
         clocks = self._recent_clock_faults(t)
         self._record_logged_values(t, event)
-        self._memory.placement.record(t, event.get("took_s"), event.get("answered_s", NOTHING))
+        self._memory.placement.record(
+            t, event.get("took_s"), event.get("answered_s", NOTHING), event.get("polls_s", NOTHING)
+        )
         # This runs for every node in every sample, so it avoids Python-level loops over the nodes.
         old = (
             list(map(before.__getitem__, names))

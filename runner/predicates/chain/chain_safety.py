@@ -519,7 +519,9 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         }
         all_decreases = view.memory.decreases.get(self.fact, ())
         in_window = [
-            one for one in all_decreases if one.node in nodes and view.claimed(one.node).has_report(one.t)
+            one
+            for one in all_decreases
+            if one.node in nodes and view.claimed(one.node).has_report(one.t, self.fact)
         ]
         # A restarted node may go back to the last finalized block that it had stored.
         decreases = [decrease for decrease in in_window if not self._is_resumption(view, decrease)]

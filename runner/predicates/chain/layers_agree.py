@@ -10,7 +10,7 @@ from pydantic import Field
 
 from runner.judge.decision import observations
 from runner.judge.decision.layer_split import worst
-from runner.judge.decision.time_alignment import polled_at
+from runner.judge.decision.time_alignment import current_from, polled_at
 from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.judge.observed.hashes import canonical
 from runner.predicates.chain.slot_chain import HEAD, PARENT, Block, SlotChains
@@ -103,8 +103,8 @@ class LayersAgree(NodePredicate, name="layers_agree"):
         if not is_simultaneous:
             # Take the newer client's responses from just before and just after the older one.
             before = polled[older] + view.sample_s / 2
-            arrived = memory.visibility.first_current(older, facts[older], polled[older] - view.sample_s / 2)
-            after = min(now, memory.visibility.first_current(newer, facts[newer], max(before, arrived)))
+            arrived = current_from(memory, older, facts[older], polled[older] - view.sample_s / 2)
+            after = min(now, current_from(memory, newer, facts[newer], max(before, arrived)))
             is_exact = polled_at(memory, newer, facts[newer], before) >= polled[older] - view.sample_s / 2
             if newer == beacon:
                 heads = [chains.head_at(beacon, t) for t in (before, after + view.sample_s / 2)]

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, ClassVar
 
 from runner.judge.decision import after_fault
 from runner.judge.decision.baselines import fault_starts
+from runner.judge.decision.succession import Succession
+from runner.judge.decision.time_alignment import current_from
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import parse_share
 from runner.judge.observed.block_ledger import Ledger
@@ -109,13 +111,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return bool(prefixes.refutation(node)) and prefixes.is_permanent(node)
 
     def unchecked(self, view: View) -> dict[str, NodeEvidence]:
-        """Return the nodes whose prefix has not been seen intact since the last fault.
-
-        In other windows than ``always``, these are only the nodes that restarted before the window closed.
-        """
-        due = after_fault.owing(view, view.targets(self))
-        if view.phase != "always":
-            due = {node: t for node in due if (t := view.process(node, view.until).started) >= view.begun}
+        """Return the nodes whose prefix has not been seen intact since the last fault."""
+        due = after_fault.owing_in_window(view, view.targets(self))
         if not due or (prefixes := self._prefixes(view)) is None:
             return {}
         outcomes = {node: prefixes.debt(node, since) for node, since in due.items()}
@@ -149,10 +146,11 @@ class _Prefixes:
         heights = [self._reported(node, t) for t in self._anchor_times(node)]
         return max((height for height in heights if height is not None), default=None)
 
+    def _succession(self, node: str) -> Succession:
+        return Succession(self._view, node, self._fact)
+
     def _anchor_times(self, node: str) -> list[float]:
-        # A new process may still have been catching up when the latest fault began.
-        edges = self._fault_times[-1:] if self._view.process(node).is_first else self._fault_times
-        return [self._view.last_before(node, edge) for edge in edges]
+        return self._succession(node).baselines(self._fault_times)
 
     def _reported(self, node: str, t: float) -> float | None:
         if (height := self._memory.number(self._fact, node, t)) is not None:
@@ -172,7 +170,7 @@ class _Prefixes:
             return Observed.GAP, NO_HASH.format(self._fact)
         if lost := self._lost_block(node):
             text = f"no longer has its {self._fact} block at height {lost.block[0]}"
-            return Observed.MISMATCH, text + ("" if lost.restart is None else _PRUNES)
+            return Observed.MISMATCH, text + ("" if lost.is_final else _PRUNES)
         return None
 
     def rewrites(self, nodes: Iterable[str]) -> dict[str, NodeEvidence]:
@@ -192,21 +190,15 @@ class _Prefixes:
             return True
         if (former := self._former_height(node)) is None:
             lost = self._lost_block(node)
-            return lost is not None and lost.restart is None
-        process = self._view.process(node)
-        own = (
-            value
-            for t, value in self._memory.values(self._fact, node, process.started)
-            if t > process.started
-        )
-        return process.is_first or any(not isinstance(value, str) and value >= former for value in own)
+            return lost is not None and lost.is_final
+        return self._succession(node).has_reached(former)
 
     def may_recover(self, node: str) -> bool:
         """Return whether a refuted node has restarted, and still has time to catch up."""
-        if self._view.process(node).is_first or self._height(node) is None or self.is_permanent(node):
+        if self._height(node) is None or self.is_permanent(node):
             return False
         is_behind = self._former_height(node) is not None
-        return after_fault.is_catching_up(self._view, node, self._fact, is_behind=is_behind)
+        return self._succession(node).may_catch_up(is_behind=is_behind)
 
     def _height(self, node: str) -> float | None:
         return self._memory.number(self._fact, node, self._view.now.t)
@@ -242,7 +234,7 @@ class _Prefixes:
         responses may precede the window's first sample.
         """
         view, ledger = self._view, self._ledger
-        is_lasting = self._fact != "head" and view.process(node).started >= view.begun
+        is_lasting = self._fact != "head" and self._succession(node).is_new
         for height in ledger.forked:
             reports = ledger.reports[height]
             first_reported = {digest: view.first_answer(reporters) for digest, reporters in reports.items()}
@@ -265,8 +257,7 @@ class _Prefixes:
 
     def _counts_from(self, node: str) -> float:
         """Return the earliest time at which reading a pre-fault block again proves it intact."""
-        starts = (one.started for one in self._view.successors(node))
-        return max(self._view.span_start, self._fault_times[-1], *starts)
+        return self._succession(node).witnesses_from(max(self._view.span_start, self._fault_times[-1]))
 
     def _decreased_after(self, node: str, t: float) -> bool:
         newest_first = reversed(self._memory.decreases.get(self._fact, []))
@@ -281,8 +272,9 @@ class _Prefixes:
         view, anchor, tip = self._view, self.anchor(node), self._ledger.tip.get(node)
         if anchor is None or tip is None:
             return False
-        known_by = (self._fault_times if view.process(node).is_first else self._anchor_times(node))[-1]
-        if tip[0] >= anchor and self._ledger.reports[tip[0]][tip[1]][node] <= known_by:
+        if tip[0] >= anchor and self._succession(node).is_baseline(
+            self._ledger.reports[tip[0]][tip[1]][node], self._fault_times[-1]
+        ):
             return True
         confirmed_until = self._intact_until(node, anchor)
         oldest_valid = max(self._counts_from(node), view.now.t - VALID_SAMPLES * view.sample_s)
@@ -338,7 +330,7 @@ class _Prefixes:
             debt = self._debt_after_wipe(node, anchor) if is_resyncing else None
             if debt or series.times[0] > self._anchor_times(node)[-1]:
                 return debt
-        denials = [one for one in self._denied_anchors(node) if one.restart and one.restart <= view.until]
+        denials = list(filter(self._succession(node).claims_restart_before, self._denied_anchors(node)))
         is_confirmed = anchor is not None and self._intact_until(node, anchor) >= since
         # An ``after`` window has judged the restarts that opened it, unless a denial was still undecided.
         is_judged = view.phase == "after" and since <= view.since + view.sample_s
@@ -350,7 +342,7 @@ class _Prefixes:
             outcome, text = refutation
             if self.may_recover(node):
                 return Observed.PENDING, text
-            is_in_window = self._fact != "head" and view.process(node).started <= view.until
+            is_in_window = self._fact != "head" and self._succession(node).is_claimed
             return outcome if is_in_window else Observed.GAP, text
         if denials:  # newer blocks will show whether the node prunes
             return Observed.PENDING, f"has lost or pruned its block at height {denials[0].block[0]}"
@@ -358,7 +350,7 @@ class _Prefixes:
             return None
         # Until the node has had its anchor's height for a few samples, it may not have been asked for it.
         asked_from = view.now.t - FIRST_SAMPLES * view.sample_s
-        was_asked = self._memory.visibility.first_current(node, self._fact, since) <= asked_from and (
+        was_asked = current_from(self._memory, node, self._fact, since) <= asked_from and (
             self._memory.number(self._fact, node, asked_from) or 0
         ) >= (anchor or 0)
         outcome_now = INTACT if node in self._confirmed else self.unread(node, self._confirmed)
@@ -372,6 +364,6 @@ class _Prefixes:
         height = max(one or 0.0 for one in self._memory.series(self._fact)[node].values)
         if height >= anchor:
             return None
-        is_awaited = after_fault.is_catching_up(self._view, node, self._fact, is_behind=True)
+        is_awaited = self._succession(node).may_catch_up(is_behind=True)
         text = f"has regained {self._fact} only up to {height:.15g} of {anchor:.15g} since its wipe"
         return Observed.PENDING if is_awaited else Observed.GAP, text

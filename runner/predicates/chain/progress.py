@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING, Annotated, ClassVar, NamedTuple, Self
 from pydantic import Field, model_validator
 
 from faults.fields import DurationField, problem
-from runner.judge.decision import observations
+from runner.judge.decision import duties, observations
+from runner.judge.decision.counters import counters, is_position, new_values
+from runner.judge.decision.time_alignment import current_from, max_age_s, precision_s, settling_s
 from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.judge.findings.share import PercentField, names, parse_share
 from runner.judge.findings.spans import Spans
 from runner.judge.observed.block_interval import INTERVALS, KEPT, SPREADS
 from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.node_states import Duty, State
 from runner.judge.observed.time_series import COUNTER_SUFFIX
 from runner.judge.observed.visibility import resolution_s
 from runner.predicates.chain import slot_timing
-from runner.predicates.facts.counters import counters, is_position, new_values
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.predicate import RequiredRise
 from runner.records.progress_limit import ProgressLimit
@@ -119,7 +119,7 @@ class IntervalPredicate(NodePredicate):
         else:
             return Timing(None, MIN_STALL_S)
         # A fact cannot be seen to rise more often than it is sampled or polled.
-        interval_s = max(interval_s, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
+        interval_s = max(interval_s, precision_s(view.memory, self.fact))
         regular = Timing(interval_s, max(MIN_STALL_S, INTERVALS * interval_s), 0.0, INTERVALS * interval_s)
         if self.random is False:
             return regular
@@ -312,12 +312,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if limit is None:
             return
         # A change in the node's first reports is its catch-up or its rollback, not progress.
-        settle_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
+        settle_s = settling_s(view.memory, self.fact)
         series, highs = view.memory.series(self.fact), new_values(view, self.fact)
         network = highs.get(self._leader(view, view.running()))
         learned = view.memory.interval(self.fact)
         lasting_s = DUE * min(limit.interval_s, learned.rise_s if learned else inf)
-        stops = _stops(view, view.zero)
+        stops = duties.progress_exemptions(view, view.zero)
         changed = max((t for span in view.memory.faults for t in span if t <= view.now.t), default=-inf)
         for node in self.judged(view):
             back = max(changed, stops[node][-1][1] if node in stops else -inf)
@@ -326,7 +326,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             last_rise = min(series[node].unchanged_since(), network.unchanged_since())
             first_rise = _next_rise(series[node], (series[node].first(back) or (back,))[0])
             if last_rise <= back + settle_s or last_rise < first_rise + lasting_s:
-                catching_up = view.memory.states.spans(node, State.CATCHING_UP).clip(back, view.now.t)
+                catching_up = duties.may_lag(view, node).clip(back, view.now.t)
                 yield node, max(back, last_rise, *(end for _, end in catching_up)) + limit.longest_halt_s
 
     def _demand(self, view: View) -> _Demand:
@@ -336,8 +336,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
 
     def _allowed_s(self, view: View, timing: Timing, is_under_fault: bool) -> float:
         """Return the longest pause, which is doubled under a fault because proposers miss their turns."""
-        poll_s = view.memory.visibility.poll_interval_s(self.fact)
-        return 2 * timing.stall_s + poll_s if is_under_fault else timing.stall_s
+        return 2 * timing.stall_s + max_age_s(view.memory, self.fact) if is_under_fault else timing.stall_s
 
     def _rises(self, view: View, demand: _Demand) -> tuple[dict[str, Rise | None], set[str]]:
         """Measure each target's new progress (None without the fact), and name those that owe none."""
@@ -346,7 +345,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         cache: dict[tuple[int, float], Rise | None] = {}  # many nodes share one series
         grace_s = max(demand.max_pause_s, self._allowed_s(view, demand.timing, view.onset is not None))
         recent = earliest if self.gain and view.has_deadline else max(earliest, now - grace_s)
-        stops = _stops(view, recent) if self.gain or not view.has_deadline else {}
+        stops = duties.progress_exemptions(view, recent) if self.gain or not view.has_deadline else {}
 
         top = (self.gain and view.has_deadline and view.memory.highest((self.fact,), earliest)) or inf
 
@@ -356,9 +355,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if self.gain and view.phase == "after" and values and (values.before(start) or 0) >= top:
                 start = view.first_after(node, self.fact, start)  # only a node that lags catches up
             elif node in stops and self.gain is None:
-                start = view.memory.visibility.first_current(node, self.fact, stops[node][-1][1])
-            elif view.phase == "during" or view.onset is not None or (self.gain and node not in stops):
-                start = view.memory.visibility.first_current(node, self.fact, start)
+                start = current_from(view.memory, node, self.fact, stops[node][-1][1])
+            elif view.phase == "during" or view.is_failover or (self.gain and node not in stops):
+                start = current_from(view.memory, node, self.fact, start)
             if demand.speed and view.phase == "after" and values:  # omit the stall and the jump that ends it
                 start = rise_at if (rise_at := _next_rise(values, start)) < inf else start
             if (key := (id(values), start)) not in cache:
@@ -392,7 +391,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _gain_while_running(self, view: View, node: str) -> float:
         """Return how much the highest node has gained while this one owed progress."""
         start, now = view.effect(first=True), view.now.t
-        running = Spans([(start, now)]) - view.memory.states.exempt(node, Duty.KEEP_UP)
+        running = Spans([(start, now)]) - duties.owes_no_progress(view, node)
         highs = new_values(view, self.fact).get(self._leader(view, view.running()))
         return sum(r.increase for began, end in running if (r := rise(highs, end, began)))
 
@@ -436,7 +435,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if series is None or series.at(now) is None:
             return None
         pause_start = max(series.unchanged_since(), view.effect(first=True))
-        stops = view.memory.states.exempt(node, Duty.KEEP_UP).clip(pause_start, now)
+        stops = duties.owes_no_progress(view, node).clip(pause_start, now)
         if len(stops) < 2 or now - pause_start - stops.total < allowance_s + min(allowance_s, stops.total):
             return None
         return rise(series, now, pause_start)
@@ -444,11 +443,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def _stall_across_flaps(self, view: View, node: str, allowance_s: float) -> Rise | None:
         """Return a running node's zero rise in the last ``allowance_s``, which may span several flaps."""
         base = view.now.t - allowance_s
-        if base < view.effect(first=True) or view.memory.states.exempt(node, Duty.KEEP_UP).clip(
-            base, view.now.t
-        ):
+        if base < view.effect(first=True) or duties.owes_no_progress(view, node).clip(base, view.now.t):
             return None
-        base = view.memory.visibility.first_current(node, self.fact, base)
+        base = current_from(view.memory, node, self.fact, base)
         stall = rise(new_values(view, self.fact).get(node), view.now.t, base)
         is_stall = stall and stall.increase <= 0 and stall.measured_s >= allowance_s - view.sample_s / 2
         return stall if is_stall else None
@@ -498,7 +495,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             # A network that replays has the time to catch up, and then the usual pause, for a new block.
             base = now - self._measured_period(view, demand)[1]
             advance = rise(view.memory.series(self.fact).get(node), now, base)
-            catching_up = view.memory.states.spans(node, State.CATCHING_UP).overlapping(base, now)
+            catching_up = duties.may_lag(view, node).overlapping(base, now)
             if advance and advance.increase > 0 and catching_up:
                 return Observed.PENDING, f"is catching up, and {text}"
         if value is not None and value < top and node not in counters(view, self.fact):
@@ -508,7 +505,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return Observed.MISMATCH, text
         start = view.effect(first=True)
         may_have_gained = self.gain is not None and top - (high.before(start) or 0.0) >= self.gain
-        first_seen = view.memory.visibility.first_current(node, self.fact, start)
+        first_seen = current_from(view.memory, node, self.fact, start)
         if may_have_gained and first_seen > start + 2 * view.sample_s:
             return Observed.GAP, f"was not observed when the window opened, and {text}"
         return Observed.MISMATCH, text
@@ -547,14 +544,7 @@ def _remedy(timing: Timing) -> str:
 
 def _allows_replay(view: View) -> bool:
     """Return whether the view is of ``always``, of ``during``, or of the failover that precedes it."""
-    return view.phase in _THROUGHOUT or view.onset is not None
-
-
-def _stops(view: View, since: float) -> dict[str, Spans]:
-    """Return the times from ``since`` until now at which nodes owed no progress, for those that have some."""
-    states, now = view.memory.states, view.now.t
-    stops = ((n, states.exempt(n, Duty.KEEP_UP).clip(since, now)) for n in states.unsettled(since, now))
-    return {node: spans for node, spans in stops if spans}
+    return view.phase in _THROUGHOUT or view.is_failover
 
 
 def _next_rise(series: Series[float], since: float) -> float:
@@ -645,7 +635,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         excess = 0.0  # the most by which a node's increase exceeds the allowed ``gain``
         for node in self.judged(view):
             # Skip a value that is left over from an earlier poll.
-            baseline_time = view.memory.visibility.first_current(node, self.fact, measure_from)
+            baseline_time = current_from(view.memory, node, self.fact, measure_from)
             if view.phase == "during" and not stall_is_failure:
                 baseline_time = max(baseline_time, view.first_after(node, self.fact, window_start))
             own = series.get(node)
@@ -653,9 +643,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
             is_advancing = own and own is not values and own.unchanged_since() > baseline_time
             if is_advancing and stall_is_failure and _allows_replay(view):
                 # As for ``progress``, a node that replays is stuck only if the network is, after its grace.
-                has_grace = view.memory.states.spans(node, State.CATCHING_UP).overlapping(
-                    measure_from, view.now.t
-                )
+                has_grace = duties.may_lag(view, node).overlapping(measure_from, view.now.t)
                 values = own if has_grace else highs[self._leader(view, (node, *view.running())) or node]
             if values and (node_rise := rise(values, view.now.t, baseline_time)):
                 nodes[node] = self._outcome(view, values, node_rise, timing)

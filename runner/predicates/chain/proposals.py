@@ -14,12 +14,11 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
 from faults.fields import NUMBER, DurationField, format_value, problem
-from runner.judge.decision import observations
+from runner.judge.decision import duties, observations
 from runner.judge.decision.time_alignment import polled_at
 from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.layers import SLOT
-from runner.judge.observed.node_states import Duty
 from runner.judge.observed.visibility import resolution_s
 from runner.predicates.chain.slot_chain import HEAD, LATE, PARENT, PROPOSER, Period, SlotChains
 from runner.predicates.node_predicate import NodePredicate
@@ -294,7 +293,7 @@ class Proposed(SlotPredicate, name="proposed"):
             evidence = _proposal(view, ranges[node], periods(start), start)
             if (
                 evidence[0] is not Observed.MATCH
-                and (owed := _owes_proposals_from(view, node, start)) > start
+                and (owed := duties.owes_proposals_from(view, node, start)) > start
             ):
                 if owed == inf:
                     continue
@@ -359,17 +358,6 @@ def _beacons_by_participant(view: View, beacons: Sequence[str]) -> list[tuple[st
     if all(labels[clients[0]].isdecimal() for clients in owners):
         return sorted(owners, key=lambda clients: int(labels[clients[0]]))
     return owners
-
-
-def _owes_proposals_from(view: View, node: str, start: float) -> float:
-    """Return since when a missed turn counts against a participant; inf if it is exempt."""
-    exempt, now = view.memory.states.exempt(node, Duty.PROPOSE), view.now.t
-    present = exempt.overlapping(now, now)
-    if not view.has_deadline:
-        return inf if present else max((end for _, end in exempt.clip(start, now)), default=start)
-    if not present or all(map(view.is_running, view.roster.participants.clients(node))):
-        return start
-    return inf if present[0][0] < view.begun else now  # a later fault must not hide a failed recovery
 
 
 def _turns(view: View, chains: SlotChains, node: str, start: float) -> Period | None:

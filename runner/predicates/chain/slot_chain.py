@@ -10,6 +10,7 @@ from itertools import accumulate, chain
 from math import ceil, floor, inf
 from typing import NamedTuple
 
+from runner.judge.decision import time_alignment
 from runner.judge.decision.time_alignment import polled_at
 from runner.judge.observed.block_ledger import Ledger
 from runner.judge.observed.fact_history import FactHistory
@@ -140,8 +141,7 @@ class SlotChains:
         links = list(self.walk(node, tip, min(first_slot, tip.slot) - 1))
         suspected = 0
         if self._memory.layers.of(node).units.get(HEAD) != SLOT:
-            poll_s = max(self._memory.sample_s, self._memory.visibility.poll_interval_s(HEAD))
-            is_precise = poll_s < LATE * slot_s
+            is_precise = time_alignment.precision_s(self._memory, HEAD) < LATE * slot_s
             links = _renumbered(links, slot_s, is_precise=is_precise)
             if is_precise and len(links) > 1 and tip.parent == links[1].block.root:
                 suspected = max(0, tip.slot - links[0].empty - max(first_slot, links[1].block.slot + 1))

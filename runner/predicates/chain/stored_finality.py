@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from runner.judge.decision.succession import Succession
+
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
 
@@ -24,11 +26,11 @@ def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float)
     """
     memory, declared = view.memory, view.memory.layers.of(node)
     checkpoint = fact.rpartition("_")[0]  # "finalized" for "finalized_slot"
-    new = [one for one in view.successors(node) if since <= one.started and one.predecessor_until < t]
+    until = Succession(view, node, fact).predecessor_until(since, t)
     # ``fact`` must be the checkpoint's equivalent in the unit of ``head``, such as slots instead of epochs.
-    if not new or not checkpoint or declared.in_head_units(checkpoint) != fact:
+    if until is None or not checkpoint or declared.in_head_units(checkpoint) != fact:
         return False
-    stored_height = _stored_height(view, node, fact, checkpoint, until=new[-1].predecessor_until)
+    stored_height = _stored_height(view, node, fact, checkpoint, until)
     if stored_height is None:
         return False
     height_after_restart = memory.number(fact, node, t) or 0.0

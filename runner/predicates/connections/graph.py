@@ -11,13 +11,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, ClassVar
 
 from faults.fields import SetField, Targets
-from runner.judge.decision import relations
+from runner.judge.decision import duties, relations
 from runner.judge.decision.baselines import graph_baseline
 from runner.judge.findings import advice
 from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import PercentField, names, parse_share
 from runner.judge.observed import graph_algorithms
-from runner.judge.observed.node_states import State
 from runner.judge.observed.snapshot import GraphBaseline
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.connections.reported import at_both_ends, current_graph, graph_needs, within_coverage
@@ -136,18 +135,7 @@ def without_departed_peers(
     view: View, graph: str, degrees: Mapping[str, float], baseline: GraphBaseline | None
 ) -> Mapping[str, float]:
     """Subtract from earlier degrees the peers that have left the membership since the ``baseline``."""
-    states, now = view.memory.states, view.now.t
-    departed = {
-        node
-        for node in states.unsettled(now - view.sample_s, now + view.sample_s)
-        if not view.is_running(node)
-        and any(
-            start > -math.inf
-            for start, _ in states.spans(node, State.ABSENT).overlapping(
-                now - view.sample_s, now + view.sample_s
-            )
-        )
-    }
+    departed = duties.departed(view)
     peers = (
         adjacency(replace(view, now=baseline.sample), graph)
         if departed and baseline and baseline.sample

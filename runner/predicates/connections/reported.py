@@ -6,13 +6,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from runner.judge.decision import observations
+from runner.judge.decision import observations, time_alignment
 from runner.judge.decision.baselines import graph_baseline
 from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import names
 from runner.judge.observed.graph_algorithms import Edges
 from runner.judge.observed.snapshot import ReportedGraph
-from runner.judge.observed.visibility import exceeds_resolution
 from runner.observers.peer_lists import OBSERVED_GRAPHS, list_fact
 
 if TYPE_CHECKING:
@@ -124,9 +123,9 @@ def _one_sided(view: View, graph: str) -> dict[str, list[str]]:
     """
     current = current_graph(view, graph)
     one_sided: dict[str, list[str]] = {}
-    poll_s = view.memory.visibility.poll_interval_s(list_fact(graph))
+    settling_s = time_alignment.settling_s(view.memory, list_fact(graph))
     for (node, peer), since in current.one_sided.items():
-        is_lasting = view.phase == "after" or exceeds_resolution(view.now.t - since - poll_s, view.sample_s)
+        is_lasting = view.phase == "after" or view.now.t - since > settling_s + view.sample_s / 2
         if is_lasting and peer in current.lists:
             one_sided.setdefault(node, []).append(peer)
     return one_sided

@@ -12,6 +12,7 @@ from faults.bounds import format_amount, threshold
 from faults.fields import Bound, Relative, Targets
 from runner.judge.decision import relations
 from runner.judge.decision.baselines import graph_baseline
+from runner.judge.decision.counters import is_position
 from runner.judge.findings.evidence import (
     Coverage,
     Evidence,
@@ -38,7 +39,6 @@ from runner.predicates.connections.graph import (
 )
 from runner.predicates.connections.reported import at_both_ends, graph_needs, within_coverage
 from runner.predicates.facts import relative_bounds
-from runner.predicates.facts.counters import is_position
 from runner.predicates.facts.node_bounds import (
     COMPUTED_FACTS,
     DEPTHS,

@@ -18,6 +18,7 @@ from faults.bounds import (
     threshold,
 )
 from faults.fields import Bound, Relative
+from runner.judge.decision.counters import hidden_count, restart_count
 from runner.judge.decision.observations import is_measured
 from runner.judge.decision.time_alignment import polled_at
 from runner.judge.findings.evidence import NodeEvidence, Observed
@@ -26,7 +27,6 @@ from runner.judge.observed.reorgs import Depth, deepest
 from runner.judge.observed.snapshot import NodeView
 from runner.judge.observed.time_series import COUNTER_SUFFIX
 from runner.predicates.facts import relative_bounds
-from runner.predicates.facts.counters import hidden_count
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
@@ -184,7 +184,7 @@ def value_of(view: View, node: str, fact: str) -> Any:
     view = view.of_layer(node)
     t, memory = view.now.t, view.memory
     if fact == "restarts":
-        return sum(process.started >= view.zero for process in view.successors(node))
+        return restart_count(view, node)
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
     if fact == "finality_age":

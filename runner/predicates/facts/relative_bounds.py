@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from faults.bounds import Incomparable, absolute, as_number
 from faults.fields import Bound, Relative
-from runner.judge.decision.time_alignment import polled_at
+from runner.judge.decision.counters import PACE_FACTOR, is_position
+from runner.judge.decision.time_alignment import polled_at, polls_before
 from runner.judge.findings.evidence import Excess, Gap, NodeEvidence, Observed
-from runner.predicates.facts.counters import PACE_FACTOR, is_position
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
@@ -145,11 +145,11 @@ def _beyond_since(
 def _with_earlier_polls(view: View, fact: str, node: str, by_time: Mapping[float, float]) -> list[Reading]:
     """Return the readings in order, with older ones if the fact is polled too rarely for the samples."""
     readings = sorted(by_time.items())
-    for requested, arrived in reversed(view.memory.visibility.polls.get(fact, {}).get(node, ())):
-        if requested < readings[0][0] and len(readings) < MIN_READINGS:
-            values = view.memory.values(fact, node, arrived)
-            if values and (number := as_number(fact, values[0][1])) is not None:
-                readings.insert(0, (requested, number))
+    for requested, value in polls_before(view.memory, node, fact, readings[0][0]):
+        if len(readings) >= MIN_READINGS:
+            break
+        if (number := as_number(fact, value)) is not None:
+            readings.insert(0, (requested, number))
     return readings
 
 

@@ -11,6 +11,7 @@ from typing import Annotated, Self
 from pydantic import BeforeValidator, Field, model_validator
 
 from faults.fields import Duration, DurationField, problem
+from runner.judge.decision import duties
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Coverage, Evidence, Gap
 from runner.judge.findings.share import ShareField, names, parse_share
@@ -136,7 +137,8 @@ class Propagates(NodePredicate, name="propagates", short="match"):
             receivers = [
                 node
                 for node in targets
-                if _must_receive(view, node, message) or self._classify(view, message, [node], log_gaps)[0]
+                if duties.owes_message(view, node, message.latest)
+                or self._classify(view, message, [node], log_gaps)[0]
             ]
             timely_count, late_nodes = self._classify(view, message, receivers, log_gaps)
             # A receiver that is neither certainly in time nor certainly late is counted both ways.
@@ -206,8 +208,3 @@ def _newly_due_from(view: View, due_until: float) -> float:
     previous_sample_t, _ = view.memory.last_two_sample_times
     since_previous_sample_s = view.now.t - previous_sample_t
     return due_until - view.sample_s - max(view.sample_s, since_previous_sample_s)
-
-
-def _must_receive(view: View, node: str, message: Message) -> bool:
-    """Return whether a node owes a message: it has not been down since, or a deadline allows for that."""
-    return view.has_deadline or not view.memory.was_down(node, message.latest)

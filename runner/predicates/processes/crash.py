@@ -119,13 +119,6 @@ def _stops(view: View) -> list[Stop]:
     ]
 
 
-def _exited_in_deployment(view: View, node: str) -> bool:
-    """Return whether a node that the run deployed exited at any time before the steady state."""
-    index = view.memory.processes
-    exits = (*index.crashes, *index.suspects) if view.memory.is_deployment else ()
-    return node in index.deployment_exits or any(one.node == node and one.t < view.zero for one in exits)
-
-
 def _gap(view: View, node: str) -> Gap | None:
     """Return the reason why a crash of the node could have been missed, or None if there is none."""
     index = view.memory.processes  # the record of all nodes' process starts and exits
@@ -137,7 +130,7 @@ def _gap(view: View, node: str) -> Gap | None:
     if node in view.memory.unfollowed:
         text = f"its processes cannot be observed ({view.memory.unfollowed[node]})"
         return Gap(text, "make sure that an agent can start on the node's new host")
-    if view.phase == "always" and _exited_in_deployment(view, node):
+    if view.phase == "always" and node in index.deployment_exits:
         remedy = "check the node's log; if it exits to wait for a dependency, order the start-up instead"
         return Gap("exited during the deployment, and was restarted", remedy)
     if index.watched_until(node) < until:

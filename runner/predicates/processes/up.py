@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from faults.fields import has_selector
+from runner.judge.decision import duties
 from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
 
@@ -34,11 +35,8 @@ class Up(NodePredicate, name="up"):
                 return Observed.MISMATCH, f"is {node.status}"
             # A node that does not respond is a match here. Responses are checked later, as ``needs`` asks.
             if node.unready is not None and node.answers:
-                # The node has not passed its readiness check, and ``unready`` is the reason. If it has only
-                # just started, it is given time (grace), and its result is a gap. There is no grace in a
-                # window with a deadline, or for targets that the scenario selects explicitly.
-                in_grace = node.grace != "none" and not (view.has_deadline or has_selector(self))
-                outcome = Observed.GAP if in_grace else Observed.MISMATCH
+                is_owed = has_selector(self) or duties.owes_readiness(view, name)
+                outcome = Observed.MISMATCH if is_owed else Observed.GAP
                 return outcome, "is not ready" + (f" ({node.unready})" if node.unready else "")
             return Observed.MATCH, "answers"
 

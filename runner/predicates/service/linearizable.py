@@ -10,13 +10,12 @@ from math import inf
 from typing import ClassVar
 
 from faults.agent.workload.register_operations import OK, READ, origin
-from runner.judge.decision import after_fault
+from runner.judge.decision import after_fault, read_duty
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
 from runner.judge.findings.share import names
-from runner.judge.observed.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, subtract
+from runner.judge.observed.visibility import RESOLUTION_S, Span
 from runner.predicates.service import workload_coverage as rules
-from runner.predicates.service.recovering_reads import recoveries, recovery_caveats, unavailable
 from runner.predicates.service.workload import WorkloadPredicate
 from runner.records.cause import Cause
 from runner.workload.history import WorkloadHistory
@@ -122,8 +121,10 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
     without_reads = [node for node, times in read_times.items() if not times]
     caveats = [f"{names(without_reads)} served no read"] if without_reads else []
     # After a fault, a node may be slow to serve reads again. Such periods are caveats rather than gaps.
-    recovering = {node: recoveries(view.memory.loads, node, times) for node, times in read_times.items()}
-    caveats += recovery_caveats(recovering)
+    recovering = {
+        node: read_duty.recoveries(view.memory.loads, node, times) for node, times in read_times.items()
+    }
+    caveats += read_duty.recovery_caveats(recovering)
     caveats += _history_caveats(history)
     return Evidence(
         summary=f"the history of {len(succeeded)} successful operations is linearizable",
@@ -240,8 +241,7 @@ def _silences(
     ``succeeded`` has all successful operations, and ``read_times`` the start times of each node's successful
     reads.
     """
-    loads = view.memory.loads
-    elections = [(t, t + STARTUP_GRACE_S) for start_and_end in loads.faults.values() for t in start_and_end]
+    elections = read_duty.elections(view.memory.loads)
     write_times = [operation.start for operation in succeeded if operation.kind != READ]
     # From the timeline's zero, or the end of the workload's warm-up if that is earlier, to the last request.
     checked_span = min(view.zero, load.ready or view.zero), load.stopped
@@ -249,8 +249,7 @@ def _silences(
     request_interval_s = load.every
     allowed_s = RESOLUTION_S + 2 * READ_TURNS * request_interval_s
     for node, times in read_times.items():
-        excused = sorted([*elections, *unavailable(view, node), *recovering[node]])
-        for start, end in subtract(checked_span, excused):
+        for start, end in read_duty.owed(view, node, checked_span, [*elections, *recovering[node]]):
             for since, until in _read_pauses(times, start, end):
                 if _writes_outlast(write_times, since, until, allowed_s):
                     yield Gap(

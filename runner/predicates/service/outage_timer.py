@@ -6,9 +6,9 @@ from collections.abc import Iterator
 from itertools import pairwise
 from math import ceil, inf, nextafter
 
+from runner.judge.decision import duties
 from runner.judge.decision.view import View
 from runner.judge.findings.spans import Spans
-from runner.judge.observed.node_states import Duty, State
 from runner.judge.observed.quorum_period import QuorumPeriod
 from runner.predicates.service.quorum_work import Work
 
@@ -32,15 +32,11 @@ def last_work(work: Work, period: QuorumPeriod, start: float, now: float, view: 
 
 def able_times(work: Work, period: QuorumPeriod, start: float, view: View) -> Spans:
     """Return when, from ``start`` on, nodes that had started and caught up formed as good a quorum as now."""
-    states, now = view.memory.states, view.now.t
+    now = view.now.t
     unready = {
         node: spans
         for node in view.roster.names
-        if (
-            spans := (states.exempt(node, Duty.RESPOND) | states.spans(node, State.CATCHING_UP)).clip(
-                start, now
-            )
-        )
+        if (spans := (duties.owes_no_response(view, node) | duties.may_lag(view, node)).clip(start, now))
     }
     # Without the rounding, hundreds of nodes that start together would each need a search for a quorum.
     edges = {min(now, ceil(20 * t) / 20) for spans in unready.values() for span in spans for t in span}

@@ -5,16 +5,15 @@ from __future__ import annotations
 from math import ceil, inf
 
 from faults.fields import Targets
-from runner.judge.decision import layer_split
+from runner.judge.decision import duties, layer_split, time_alignment
+from runner.judge.decision.counters import new_values
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Gap, Needs
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Spans
 from runner.judge.observed.block_interval import INTERVALS
-from runner.judge.observed.node_states import Duty
 from runner.judge.observed.quorum_period import QuorumPeriod
 from runner.predicates.chain.progress import rise
-from runner.predicates.facts.counters import new_values
 from runner.predicates.service.serves import SILENT_S, evaluation_time
 from runner.predicates.service.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
 from runner.records.cause import Cause
@@ -94,7 +93,7 @@ class NewValues:
 
     def __init__(self, fact: str, view: View, layer: str) -> None:
         self._fact, self._view, self._highs = fact, view, new_values(view, fact)
-        self.delay_s = max(view.sample_s, view.memory.visibility.poll_interval_s(fact))
+        self.delay_s = time_alignment.precision_s(view.memory, fact)
         interval = view.memory.interval(fact)
         regular_s = INTERVALS * interval.rise_s if interval else 0.0
         self.usual_s = self.delay_s + max(regular_s, view.memory.possible_gaps_s.get(fact, 0.0))
@@ -130,8 +129,7 @@ class NewValues:
         """Return how early a value may have been reached, if it was first seen after a gap at every node."""
         since = -inf
         for node in (node for node in period.healthy if node in self._highs):
-            gaps = self._view.memory.visibility.interruptions(node, self._fact)
-            since = max(since, next((start for start, end in gaps if start < seen_at <= end), seen_at))
+            since = max(since, time_alignment.changed_after(self._view.memory, node, self._fact, seen_at))
             if since == seen_at:
                 break
         return since if since > -inf else seen_at
@@ -154,7 +152,7 @@ class NewValues:
 
     def _was_seen_catching_up(self, node: str, start: float, end: float) -> bool:
         memory = self._view.memory
-        owed = Spans([(start, end)]) - memory.states.exempt(node, Duty.RESPOND)
+        owed = Spans([(start, end)]) - duties.owes_no_response(self._view, node)
         since = owed[-1][0] if owed else end
         advance = rise(memory.series(self._fact)[node], end, since)
         return bool(advance and advance.increase > 0 and self._highs[node].unchanged_since() > since)

@@ -7,11 +7,9 @@ from itertools import pairwise
 from math import ceil, inf
 from typing import TYPE_CHECKING
 
-from runner.judge.decision import after_fault
+from runner.judge.decision import after_fault, read_duty
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
-from runner.judge.observed.node_states import State
-from runner.judge.observed.visibility import RESOLUTION_S, STARTUP_GRACE_S, Span, subtract
-from runner.predicates.service.recovering_reads import recoveries, recovery_caveats, unavailable
+from runner.judge.observed.visibility import RESOLUTION_S, Span
 from runner.predicates.service.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
 
 if TYPE_CHECKING:
@@ -51,7 +49,7 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     if load.run_has_finished:
         recovering = {reader: _recoveries(load, view, reader) for reader in reads.readers}
         gaps = tuple(_unread_pairs(load, view, recovering))
-    caveats = recovery_caveats(recovering)
+    caveats = read_duty.recovery_caveats(recovering)
     if len(pairs_with_reads) < possible_pairs and not gaps:
         caveats.append("pairs with a stopped node, without a quorum or with too few writes were not read")
     if reads.rotation_s:  # the runner relayed keys to readers on other hosts, which takes time
@@ -61,18 +59,7 @@ def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
 
 def stale_reads(load: WorkloadHistory, view: View) -> list[StaleRead]:
     """Return the stale reads in the window, except at nodes that had left the network."""
-
-    def is_answered_inside(read: StaleRead) -> bool:
-        """A read is dated by its write, but a paused node answers it only as it resumes."""
-        stopped = view.memory.states.spans(read.reader, State.STOPPED).overlapping(read.t, read.t)
-        resumed = max((end for _, end in stopped), default=-inf) if view.phase == "after" else -inf
-        return read.t <= view.now.t and max(read.t, resumed + view.sample_s / 2) >= view.since
-
-    return [
-        read
-        for read in load.reads.stale
-        if is_answered_inside(read) and read.t not in view.memory.states.spans(read.reader, State.ABSENT)
-    ]
+    return [read for read in load.reads.stale if view.claimed(read.reader).has_read(read.t)]
 
 
 def unread_since_fault(load: WorkloadHistory, view: View) -> dict[str, NodeEvidence]:
@@ -101,20 +88,12 @@ def _readers_of(load: WorkloadHistory, writer: str) -> int:
 
 
 def _recoveries(load: WorkloadHistory, view: View, reader: str) -> list[Span]:
-    """Return the periods in which a reader served no reads because it was still recovering from a fault.
-
-    After a fault, a reader is excused for the start-up grace. If the scenario's recovery deadline
-    (``recovery_s``) is longer, the reader may stay silent beyond that grace. These extra periods are
-    returned, if they overlap the window.
-    """
-    loads = view.memory.loads
-    if loads.recovery_s <= STARTUP_GRACE_S or reader not in loads.excused:
-        return []
+    """Return the periods of the window in which a reader was still recovering from a fault."""
     pairs = load.reads.times_by_reader.get(reader, {}).values()
-    read_times = sorted(t for pair_reads in pairs for t in pair_reads.times(-inf, inf))
+    read_times = (t for pair_reads in pairs for t in pair_reads.times(-inf, inf))
     return [
         (start, end)
-        for start, end in recoveries(loads, reader, read_times)
+        for start, end in read_duty.recoveries(view.memory.loads, reader, read_times)
         if start < view.now.t and end > view.since
     ]
 
@@ -165,7 +144,7 @@ def _silences(
     that keys need to reach readers on other hosts (``rotation_s``).
     """
     pair_reads = load.reads.times_by_reader.get(reader, {}).get(writer)
-    for start, end in subtract((view.since, view.now.t), sorted([*unavailable(view, reader), *recovering])):
+    for start, end in read_duty.owed(view, reader, (view.since, view.now.t), recovering):
         read_times = pair_reads.times(start, end) if pair_reads else ()
         for silent_from, silent_to in pairwise([start, *read_times, end]):
             if silent_to - silent_from > RESOLUTION_S + load.reads.rotation_s:

@@ -21,6 +21,7 @@ from faults.fields import (
     parse_duration,
     problem,
 )
+from runner.judge.decision import duties
 from runner.judge.decision.targets import refuse_pick
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Coverage, Evidence, Excess, Gap, NodeEvidence, Observed, joined
@@ -525,7 +526,9 @@ def _recent_spans(
     """Return each node's requests with the period to evaluate, which begins after its last downtime."""
     now = evaluation_time(load, nodes, view)
     start = max(_counted_since(load, view), now - (last_s or recent_s(load, len(nodes))))
-    return {node: (load.streams[node], max(start, view.running_since(node)), now) for node in nodes}
+    return {
+        node: (load.streams[node], max(start, duties.owes_service_from(view, node)), now) for node in nodes
+    }
 
 
 def _of_each(by_node: Mapping[str, Evidence]) -> Evidence:
@@ -595,7 +598,7 @@ def _gap(text: str, remedy: str) -> Evidence:
 
 
 def _running_at(view: View, nodes: Iterable[str], t: float) -> list[str]:
-    return [node for node in nodes if view.ran_between(node, t - RECENT_S, t)]
+    return [node for node in nodes if duties.owed_service(view, node, t - RECENT_S, t)]
 
 
 def _ms(ms: float) -> str:
