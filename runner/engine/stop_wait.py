@@ -7,7 +7,7 @@ from math import inf
 
 from runner.engine.scheduler import INTERACTIVE_LEAD_S
 from runner.judge.live import LATER_S, LiveJudge
-from runner.plan import planner
+from runner.plan import planner, step_order
 from runner.plan.model import Plan, PlannedOccurrence, StopsEnd
 
 PROMPT_S = 0.25
@@ -16,7 +16,7 @@ PROMPT_S = 0.25
 
 def awaiting_stops(plan: Plan) -> Plan:
     """Return the plan for a run, in which the steps that follow a graceful stop are open."""
-    plan = replace(plan, stops={})
+    plan = replace(plan, stops={}, slacks=tuple(step_order.slacks(plan)))
     is_affected = any(planner.stopping_before(step, plan.index) for step in plan.scenario.timeline)
     return planner.again(plan) if is_affected else plan
 
@@ -32,7 +32,25 @@ def with_ended_stops(plan: Plan, watch: LiveJudge, zero: float, now_s: float) ->
             continue
         if (delay_s := _stopped_s(earlier, watch, zero, now_s) - earlier.end_s) < inf:
             ended[earlier.name] = StopsEnd(delay_s if delay_s > PROMPT_S else 0.0, now_s + INTERACTIVE_LEAD_S)
-    return planner.again(replace(plan, stops={**plan.stops, **ended})) if ended else plan
+    plan = planner.again(replace(plan, stops={**plan.stops, **ended})) if ended else plan
+    return _with_fixed_steps(plan)
+
+
+def _with_fixed_steps(plan: Plan) -> Plan:
+    """Schedule the steps with a fixed time. If a postponed step would meet one, they all move with it."""
+    awaited = {at.name for name in plan.open_steps if (at := plan.steps[name].at)} if plan.slacks else set()
+    remaining, postponed_s = [], dict(plan.postponed_s)
+    for slack in plan.slacks:
+        end, planned = (plan.stops or {}).get(slack.occurrence), plan.index.by_name(slack.occurrence)
+        if end and planned:
+            delay_s = max((planned[-1].end_s or 0.0) + end.delay_s, end.known_s) - slack.planned_end_s
+            if delay_s > slack.slack_s:
+                postponed_s |= {name: max(delay_s, postponed_s.get(name, 0.0)) for name in slack.fixed_steps}
+        elif not awaited.isdisjoint((slack.step, slack.occurrence)):  # else its followers were cancelled
+            remaining.append(slack)
+    if len(remaining) == len(plan.slacks):
+        return plan
+    return planner.again(replace(plan, slacks=tuple(remaining), postponed_s=postponed_s))
 
 
 def _stopped_s(occurrence: PlannedOccurrence, watch: LiveJudge, zero: float, now_s: float) -> float:

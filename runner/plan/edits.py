@@ -261,7 +261,9 @@ def clear_faults(plan: Plan, at_s: float) -> Plan:
         for occurrence in plan.occurrences
         if "started" in occurrence.fault.claims() and occurrence.start_s <= at_s
     }
-    return replace(_keep_steps(plan, kept_steps), open_steps=(), next_draws={}, halted={})
+    return replace(
+        _keep_steps(plan, kept_steps), open_steps=(), next_draws={}, halted={}, slacks=(), postponed_s={}
+    )
 
 
 def prune_finished(plan: Plan, until_s: float) -> Plan:

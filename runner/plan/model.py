@@ -80,6 +80,17 @@ class StopsEnd:
     known_s: float
 
 
+@dataclass(frozen=True)
+class Slack:
+    """How late an occurrence's stops may end before a step that follows them meets one of ``fixed_steps``."""
+
+    step: str
+    occurrence: str
+    planned_end_s: float
+    slack_s: float
+    fixed_steps: frozenset[str]
+
+
 class OccurrenceIndex:
     """An index of fault occurrences by step and time, which avoids quadratic planning time."""
 
@@ -179,6 +190,10 @@ class Plan:
     """Node → the version that a finished run has left on its kept network."""
     stops: Mapping[str, StopsEnd] | None = None
     """Occurrence → the end of its graceful stops. None before the run, when stops take no time."""
+    slacks: tuple[Slack, ...] = ()
+    """In a run, those whose stops have not ended. Their steps with a fixed time are open until then."""
+    postponed_s: Mapping[str, float] = field(default_factory=dict)
+    """Step with a fixed time → the delay that keeps it in its place among the other steps."""
 
     @cached_property
     def steps(self) -> Mapping[str, Step]:

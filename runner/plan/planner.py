@@ -160,6 +160,11 @@ def stopping_before(step: Step, index: OccurrenceIndex) -> PlannedOccurrence | N
 
 
 def _after_stops(at_s: float, step: Step, plan: Plan, index: OccurrenceIndex) -> float:
+    for slack in plan.slacks:
+        if step.name in slack.fixed_steps:
+            raise Undecided(f"the stops of '{slack.occurrence}'")
+    if step.name in plan.postponed_s:
+        return spans.round_time(at_s + plan.postponed_s[step.name])
     if plan.stops is None or (earlier := stopping_before(step, index)) is None:
         return at_s
     if (end := plan.stops.get(earlier.name)) is None:

@@ -79,3 +79,18 @@ def test_a_stop_that_ends_inside_its_step_moves_nothing(monkeypatch, tmp_path):
         assert run.end()[0] == "plan"
         first, second = run.events("step")
         assert second["start"] == pytest.approx(first["end"])
+
+
+@pytest.mark.parametrize(("fixed_s", "delay_s"), [(20, STOP_S), (46, STOP_S), (50, 0)])
+def test_fixed_times_move_only_if_a_postponed_step_would_meet_them(fixed_s, delay_s, monkeypatch, tmp_path):
+    timeline = [
+        RESTART,
+        {"name": "later", "at": "end of step + 1s", "for": "2s", "pause": "n2"},
+        {"name": "fixed", "at": f"{fixed_s}s", "for": "2s", "pause": "n1"},
+        {"name": "last", "at": "60s", "for": "2s", "pause": "n2"},
+    ]
+    with simulated_run(monkeypatch, tmp_path, timeline=timeline, expect=[RECOVERS]) as run:
+        stop_slowly(run)
+        assert run.end()[0] == "plan"
+        starts = {one["step"]: one["start"] - run.when("steady")[0] for one in run.events("step")}
+        assert [starts["fixed"], starts["last"]] == pytest.approx([fixed_s + delay_s, 60 + delay_s], abs=0.7)
