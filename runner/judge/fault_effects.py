@@ -1,7 +1,7 @@
 """The rule "faults need an effect": a fault must have run at its planned time and touched the nodes.
 
 The claims verify a fault's mechanism, mostly with Seatrial's own probes. This module then looks for evidence
-that the fault met the nodes' own activity. Faults that act on processes, clocks or whole links need none.
+that the fault met the nodes' own activity. Most faults on processes, clocks or whole links need none.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from math import inf
 from faults.quantities import format_bytes
 from runner.judge.claims.result import TOLERANCE_S
 from runner.judge.findings.share import names
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.records.verdict import Evidence
@@ -152,6 +153,27 @@ def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
     return ""
 
 
+def _downtime(index: JournalIndex, occurrence: Occurrence) -> str:
+    """Require that each target, once stopped, was gone for the resolution or half of the planned time."""
+    for node in sorted({stop.node for stop in index.processes.stops}.intersection(occurrence.targets)):
+        starts = [
+            one["t"] for one in index.lifecycle_events if (one["event"], one.get("node")) == ("started", node)
+        ]
+        problems = []
+        for interval in (one for one in occurrence.intervals if one.units is None or node in one.units):
+            end = index.closed if interval.end is None else interval.end
+            stopped = index.processes.stop_end(node, interval.start - TOLERANCE_S, end)
+            down_s = min((t - stopped for t in starts if t >= stopped), default=inf)
+            is_brief = down_s < min(RESOLUTION_S, (end - interval.start) / 2)
+            text = (
+                f"{node} took {stopped - interval.start:.1f} s to stop, and was down for only {down_s:.2f} s"
+            )
+            problems.append(text if is_brief else "")
+        if problems and all(problems):
+            return problems[0]
+    return ""
+
+
 def _dns(index: JournalIndex, occurrence: Occurrence) -> str:
     """Check that a DNS fault affected its targets. Return the problem, or an empty string.
 
@@ -229,6 +251,7 @@ _CHECKS: Mapping[str, tuple[EffectCheck, str]] = {
     "port_cut": (_ports, _USED_PORT),
     "shaped": (_shaped_ports, _USED_PORT),
     "twins": (_twins, "give the spare peers on its side, and disable its double-sign protection"),
+    "kill": (_downtime, "make 'for' longer than the stop, or use 'restart'"),
     "dns": (_dns, "list names that the nodes query in 'fail', or restart the nodes during the fault"),
     "starved": (_memory, "lower 'memory', or add a workload"),
 }

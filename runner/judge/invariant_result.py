@@ -50,7 +50,7 @@ def _held(window: Window, track: Track) -> Resolution:
     if last is None:
         nothing = rules.nothing_examined(samples)
         return nothing._replace(remedy=nothing.remedy or "lengthen the window, or shorten 'tolerate'")
-    caveats = list(last.caveats)
+    caveats = [*last.caveats, *filter(None, [track.exempted_failure])]
     if tolerated := sum(sample.answer is Answer.VIOLATED for sample in samples):
         caveats.append(f"the condition failed in {tolerated} samples, within 'tolerate'")
     if window.frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):

@@ -11,7 +11,7 @@ from functools import cached_property
 from math import inf
 
 from faults.fields import Targets, has_selector
-from runner.judge import forced_stops
+from runner.judge import forced_stops, stopping_nodes
 from runner.judge import sample_results as rules
 from runner.judge.decision.view import View
 from runner.judge.evaluator import Evaluation
@@ -75,6 +75,8 @@ class Track:
     """The fraction of the samples before the first fault in which it failed, if that was looked up."""
     damaged: list[tuple[float, float]] = field(default_factory=list)
     """The periods of failure that a forced stop explains."""
+    exempted_failure: str = ""
+    """The first failure that did not count because its node was stopping."""
     hidden: HiddenRecoveries = field(default_factory=HiddenRecoveries)
 
     @property
@@ -130,6 +132,14 @@ class Track:
             if nodes := refuting_nodes(self.that, self.last, view):
                 self.counterexample = self.counterexample or self.sample_results[-1]
                 self.refuted_by |= nodes
+            if (
+                view.now.has_stopped_nodes
+                and not view.has_deadline
+                and self.last.answer is not Answer.VIOLATED
+            ):
+                self.exempted_failure = self.exempted_failure or stopping_nodes.exempted_failure(
+                    self.that, view
+                )
         elif self.last.answer is Answer.VIOLATED and self.first_violated is None:
             self.first_violated = _dated(self.last, view)
         return self.last

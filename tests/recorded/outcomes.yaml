@@ -445,7 +445,7 @@
 "system/test_ssh_host_failures.py::test_host_reboot_makes_the_run_inconclusive":
   [{verdict: inconclusive, unknown: [during split, during split 2, after split, always], unverified: [split], gaps: [host, fault, expectation]}]
 "system/test_stops.py::test_a_program_under_a_wrapper_finishes_its_stop_although_the_kill_ends_first":
-  [{verdict: violated, violated: [always]}]
+  [{verdict: violated, violated: [always], unverified: [kill-1]}]
 "system/test_stops.py::test_an_interrupted_run_does_not_leave_an_existing_node_stopping":
   [{verdict: inconclusive, unverified: [kill-2], gaps: [early_end, fault]}]
 "system/test_stops.py::test_stops_on_docker_use_the_grace_period_of_compose":

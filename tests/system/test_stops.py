@@ -58,7 +58,7 @@ def test_a_program_under_a_wrapper_finishes_its_stop_although_the_kill_ends_firs
         "good": "clean",
         "unlisted": "crashed",
     }
-    assert [(fault["effective"], fault["healed"]) for fault in verdict["faults"]] == [(True, True)]
+    assert [(fault["effective"], fault["healed"]) for fault in verdict["faults"]] == [(None, True)]
 
 
 @pytest.mark.core

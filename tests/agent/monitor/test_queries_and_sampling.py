@@ -306,7 +306,7 @@ def test_samples_report_changes_since_the_previous_sample(lab, monitor):
     assert first["answers"] == {"n0": True, "n1": True, "n2": "refused"}
     assert set(first["bodies"]) == {"n0", "n1"}
     assert set(first["stamps"]) == {"n0", "n1"}
-    assert first["at"] <= first["stamps"]["n0"] <= first["at"] + first["took_s"]
+    assert first["at"] < first["dispatched"]["n0"] <= first["stamps"]["n0"] <= first["at"] + first["took_s"]
     assert first["sockets"]["listening"] == {"n0": [4000, PORT], "n1": [PORT], "n2": []}
     assert first["reach"] == {"blocks": [["n0", "n1", "n2"]], "cut": []}
     second = monitor.event("sample")

@@ -109,3 +109,8 @@ def test_peaks_that_fill_most_of_the_baseline_are_not_its_level(later, verdict):
 
 def test_a_leak_that_begins_just_before_a_later_fault_is_followed_past_it():
     assert result(run(high((18.2, 99))).split(19.5, 24, SIDES, "later"), BOUNDS[0]).verdict == "violated"
+
+
+def test_a_leak_that_prevents_a_recovery_is_followed_past_a_stall_and_a_later_fault():
+    journal = stall(run(high((9, 99))), 10.5, 12.5).split(13, 14.5, SIDES, "later")
+    assert result(journal, BOUNDS[0], within="5s", hold="1s").verdict == "violated"

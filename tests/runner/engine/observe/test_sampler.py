@@ -416,3 +416,11 @@ def test_a_sample_has_the_time_of_its_last_response_that_changed_anything(sample
     assert took_s(sample({"n1": status(6)}), stamps={"n1": 50.3}) == 0.3
     assert took_s(sample({}, answers={"n1": "timeout"})) is None
     assert took_s(sample({})) == 0.45  # n1 responds again, with its former body
+
+
+def test_only_a_sample_near_an_edge_has_the_interval_of_each_fact(sampler):
+    times = {"dispatched": {"n1": 50.1}, "stamps": {"n1": 50.3}}
+    sampler.add_edges([1.7])
+    take(sampler, sample({n: status(5) for n in NAMES}), t=1.0)
+    assert take(sampler, sample({"n1": status(6)}) | times, t=1.5)["polls_s"]["n1"]["head"] == [0.1, 0.3]
+    assert "polls_s" not in take(sampler, sample({"n1": status(7)}) | times, t=2.5)
