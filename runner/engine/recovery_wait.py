@@ -19,8 +19,7 @@ def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
 
     A fault without an end counts with its start. Without such steps, both times are 0.
     """
-    earlier_steps = _steps_before(plan, step)
-    occurrences = [occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps]
+    earlier_steps, occurrences = _before(plan, step)
     # The times are unknown while a step has occurrences yet to be scheduled (``open_steps``), a rolling fault
     # has batches left (``pending``), or an activity has yet to finish (``awaited``).
     if earlier_steps.intersection(plan.open_steps) or any(
@@ -33,13 +32,13 @@ def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
 
 def last_action_s(plan: Plan, step: str, watch: LiveJudge) -> float:
     """Return the time from which the steps listed before ``step`` only wait for their ends."""
-    earlier_steps = _steps_before(plan, step)
-    earlier = (occurrence for occurrence in plan.occurrences if occurrence.step in earlier_steps)
+    _, earlier = _before(plan, step)
     return max((min(_end_s(one), watch.idle_from_s(one.name)) for one in earlier), default=0.0)
 
 
-def _steps_before(plan: Plan, step: str) -> set[str]:
-    return set(takewhile(lambda name: name != step, plan.steps))
+def _before(plan: Plan, step: str) -> tuple[set[str], list[PlannedOccurrence]]:
+    steps = set(takewhile(lambda name: name != step, plan.steps))
+    return steps, [occurrence for occurrence in plan.occurrences if occurrence.step in steps]
 
 
 def _end_s(occurrence: PlannedOccurrence) -> float:

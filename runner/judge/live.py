@@ -14,6 +14,7 @@ from typing import Any, Literal
 
 from faults.fields import Duration
 from faults.node_pool import Adjacency, ChoiceError
+from runner.judge.claims.storage import last_crash_restart
 from runner.judge.decision.observations import no_response
 from runner.judge.decision.view import View
 from runner.judge.derivation import Derivation, last_rise
@@ -200,7 +201,7 @@ class LiveJudge:
         start, snapshot = recovery.state.start, self.history.snapshot
         if not recovery.has_recovered or start is None or snapshot is None:
             return False
-        must_grow = any(one.predicate.name == "progress" for one in conditions(recovery.expectation))
+        must_grow = any(one.predicate.required_rise() for one in conditions(recovery.expectation))
         return not must_grow or last_rise(self._timeline_view(snapshot)) >= start + HOLD_S
 
     def awaits_own_recovery(self, now: float) -> bool:
@@ -248,9 +249,7 @@ class LiveJudge:
             return inf
         idle_from = occurrence.end if occurrence.flaps else occurrence.last_planned_start
         if occurrence.restarts_at_crash_point:
-            restarts = (self.history.memory.restarts.get(node, ()) for node in occurrence.targets)
-            firsts = (min((t for t in own if t > occurrence.start), default=inf) for own in restarts)
-            idle_from = max(firsts, default=inf)
+            idle_from = last_crash_restart(self.history.index, occurrence)
         return idle_from - (self.history.zero or 0.0)
 
     def starting(self) -> list[str]:

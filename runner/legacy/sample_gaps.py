@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from runner.judge.findings.finding import Answer, Finding
 from runner.judge.observed.visibility import Span, exceeds_resolution
@@ -51,3 +51,14 @@ def _unsampled(start: float, end: float) -> SampleResult:
     return SampleResult(
         start, Finding(Answer.UNKNOWN, f"no sample was taken for {end - start:.1f} s", remedy=NOT_SAMPLED)
     )
+
+
+def subtract(span: Span, others: Iterable[Span]) -> Iterator[Span]:
+    """Yield the parts of ``span`` outside ``others``, which are ordered by their start."""
+    start, end = span
+    for other_start, other_end in others:
+        if start < min(other_start, end):
+            yield start, min(other_start, end)
+        start = max(start, other_end)
+    if start < end:
+        yield start, end

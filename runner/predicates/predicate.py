@@ -78,6 +78,8 @@ class Predicate(Values):
     """Whether every change of ``fact`` is a violation."""
     describes_fault: ClassVar[bool] = False
     """Whether the predicate states a fault's effect, which the ramp of a staggered fault need not show."""
+    detects_defect: ClassVar[Literal["", "crash", "fork", "outage"]] = ""
+    """For the blind-spot analysis: what it notices, beyond what its facts and needs imply."""
     report_chart: ClassVar[Literal["fact", "log", "degree"]] = "fact"
     """The chart that shows a violation in the report."""
     idle: ClassVar[frozenset[Answer]] = frozenset({Answer.VIOLATED})

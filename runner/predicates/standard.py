@@ -129,7 +129,7 @@ class AvailableInFaults(Available):
         return limit._examine(work, period, start, replace(view, window_has_closed=False))
 
     def _short_outages(self, works: Sequence[Work], view: View) -> Iterator[str]:
-        for name, (_, period, end) in view.memory.quorum_by_fault(view.since, view.now.t).items():
+        for name, (_, period, end, _) in view.memory.quorum_by_fault(view.since, view.now.t).items():
             for work in works if period.is_healthy else ():
                 idle_s = end - (work.last(period, period.start, end) or period.start)
                 if idle_s > max(RESOLUTION_S, work.usual_s) + RESOLUTION_S:

@@ -23,7 +23,7 @@ from runner.campaigns.explore import pace
 from runner.campaigns.explore.report import read_search
 from runner.campaigns.explore.trials import stored_verdict
 from runner.judge.early_result import is_proved
-from runner.judge.observed.visibility import subtract
+from runner.judge.findings.spans import Spans
 from runner.records.journal import Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict
@@ -63,7 +63,7 @@ def busy_s(run: Path, verdict: Verdict) -> float:
     intervals = (one for fault in verdict.faults if is_proved(fault) for one in fault.intervals)
     spans += [(one.started_s, one.ended_s) for one in intervals if None not in (one.started_s, one.ended_s)]
     last = max((end for _, end in spans), default=0.0)
-    return last - sum(end - start for start, end in subtract((0.0, last), sorted(spans)))
+    return Spans(spans).clip(0.0, last).total
 
 
 def describe(search: Path) -> str:

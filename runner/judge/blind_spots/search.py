@@ -136,19 +136,19 @@ class Search:
         check = leaf.predicate
         facts = {*check.needs().facts, *check.declared_facts(), vars(check).get("fact")}
         if self._is_momentary:
-            by_defect = {"crash": check.name == "no_crash", "lost_write": check.uses_workload}
+            by_defect = {"crash": check.detects_defect == "crash", "lost_write": check.uses_workload}
             return (
                 check.cumulative and not awaits_witness(leaf) and by_defect.get(defect, bool(facts & changed))
             )
         if is_irreversible(leaf) or check.afterwards:
-            return defect == "fork" and check.name == "no_conflict" and bool(facts & changed)
+            return defect == "fork" and check.detects_defect == "fork" and bool(facts & changed)
         by_defect = {
             "silence": phase == "after" or check.needs().kind == "response",
             "refused_writes": check.uses_workload,
             "lost_connections": "graph" in vars(check),
             "fork": bool(facts & changed) and not (check.requires_activity or check.requires_idleness),
         }
-        return check.name == "available" or by_defect.get(defect, bool(facts & changed))
+        return check.detects_defect == "outage" or by_defect.get(defect, bool(facts & changed))
 
     def _notices_a_common_stall(self, that: That) -> bool:
         """Rule out comparisons between nodes, which pass if a stuck node stops all the others."""
@@ -365,7 +365,7 @@ def _preference(window: Window) -> tuple[int, float]:
 
 def _is_total(that: That) -> bool:
     """Return whether a condition adds up a whole window, so that it matters where in it a defect lies."""
-    is_available = any(
-        isinstance(leaf, Named) and leaf.predicate.name == "available" for leaf in leaves(that)
+    times_outages = any(
+        isinstance(leaf, Named) and leaf.predicate.detects_defect == "outage" for leaf in leaves(that)
     )
-    return is_available or (is_cumulative(that) and not is_irreversible(that))
+    return times_outages or (is_cumulative(that) and not is_irreversible(that))

@@ -159,10 +159,12 @@ def _crashes(
 
 
 def last_crash_restart(index: JournalIndex, occurrence: Occurrence) -> float:
-    """Return when the last target of a crash point ran again; inf for a pause, or without a crash."""
+    """Return when the last target of a crash point ran again; inf for a pause, or until all have crashed."""
     if not occurrence.restarts_at_crash_point:
         return inf
-    crashes = (crash for interval in occurrence.intervals for crash in _crashes(index, occurrence, interval))
+    crashes = [crash for interval in occurrence.intervals for crash in _crashes(index, occurrence, interval)]
+    if {node for node, _, _ in crashes} < set(occurrence.targets):
+        return inf
     return max((restarted_at for _, _, restarted_at in crashes), default=inf)
 
 

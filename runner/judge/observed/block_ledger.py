@@ -37,6 +37,8 @@ class Ledger:
     """Height → hash → reporting node → time of its first report."""
     forked: list[int] = field(default_factory=list)
     """Heights at which more than one hash was ever reported, in order of discovery."""
+    _empty: list[int] = field(default_factory=list, init=False)
+    """Heights that were first reported as empty slots."""
     tip: dict[str, Point] = field(default_factory=dict)
     disputed: set[Point] = field(default_factory=set)
     """Blocks whose reporters disagreed on an ancestor, so some of them must have switched forks."""
@@ -316,6 +318,8 @@ class Ledger:
         reporters = by_hash.get(digest)
         if reporters is None:
             reporters = by_hash[digest] = {}
+            if digest == EMPTY and len(by_hash) == 1:
+                self._empty.append(height)
             if len(by_hash) == 2:
                 self.forked.append(height)
                 first_hash = next(iter(by_hash))
@@ -650,7 +654,9 @@ class Ledger:
         On a chain without empty slots, those share a later block with a node that still has it.
         """
         reports = self.reports[height]
-        if EMPTY not in reports or any(len(at) == 1 < len(at.get(EMPTY, ())) for at in self.reports.values()):
+        if EMPTY not in reports or any(
+            len(self.reports[at]) == 1 < len(self.reports[at][EMPTY]) for at in self._empty
+        ):
             return reports
         self.flush()
         holders = {node for node, blocks in self.latest.items() if blocks.get(height, EMPTY) != EMPTY}

@@ -48,6 +48,7 @@ class FaultQuorum(NamedTuple):
     kind: str
     period: QuorumPeriod
     end: float
+    only_restarts: bool = False
 
     @property
     def length_s(self) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Mapping
 from itertools import pairwise
 from math import inf
 
@@ -160,14 +160,3 @@ class Visibility:
             if start < since < end:
                 return end
         return since
-
-
-def subtract(span: Span, others: Iterable[Span]) -> Iterator[Span]:
-    """Yield the parts of ``span`` outside ``others``, which are ordered by their start."""
-    start, end = span
-    for other_start, other_end in others:
-        if start < min(other_start, end):
-            yield start, min(other_start, end)
-        start = max(start, other_end)
-    if start < end:
-        yield start, end

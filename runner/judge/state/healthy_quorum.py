@@ -166,7 +166,7 @@ class HealthyQuorums:
                     FaultQuorum(fault.kind, period._replace(start=max(period.start, fault.start)), end)
                 )
             end = period.since
-        return max(found, key=lambda quorum: quorum.length_s)
+        return max(found, key=lambda quorum: quorum.length_s)._replace(only_restarts=fault.only_restarts)
 
     def _period(
         self,

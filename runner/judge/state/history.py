@@ -48,7 +48,7 @@ AHEAD = frozenset(
     ["model", "probe", "link", "place", "workload", "load", "found", "read", "sought", "load_control"]
 )
 """The events for which a snapshot may need to look ahead in the journal."""
-AHEAD |= LOG_EVENTS | PROCESS_EVENTS | {"membership", "step", "probe_kill"}
+AHEAD |= LOG_EVENTS | PROCESS_EVENTS | {"membership", "step", "probe_kill", "storage"}
 _TIMELINE_EVENTS = frozenset(["run", "steady", "step", "anew", "model", "activity", "audit"])
 
 

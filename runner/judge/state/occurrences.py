@@ -61,6 +61,11 @@ class Occurrence:
         return self.restarts_at_crash_point or bool(self.claims & {"down", "started", "restarted", "version"})
 
     @property
+    def only_restarts(self) -> bool:
+        """Whether its targets are away only while they restart, so that no scenario can lengthen that."""
+        return bool(self.claims & {"restarted", "version"}) and "down" not in self.claims
+
+    @property
     def is_single_action(self) -> bool:
         """Whether it acts once and has no heal, so that it has no ``during``."""
         has_no_heal = self.outlasts_step or all(one.end == one.start for one in self.intervals)

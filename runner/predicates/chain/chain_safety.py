@@ -278,6 +278,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     node merely lacks is no conflict; ``prefix_intact`` checks for that.
     """
 
+    detects_defect = "fork"
     also_in_own_unit = True  # forks that fill different slots have checkpoints with the same number
     cumulative: ClassVar[bool] = True
     is_safety = True

@@ -34,6 +34,7 @@ class NoCrash(NodePredicate, name="no_crash"):
     is a crash if it ends in a fatal signal, a panic, or a code that the group's ``stop.clean_codes`` omits.
     """
 
+    detects_defect = "crash"
     cumulative: ClassVar[bool] = True
     is_safety = True
     stop_within: DurationField | None = None

@@ -23,8 +23,6 @@ from runner.records.cause import Cause
 
 CHAINED = 2
 """An outage of this many limits is not explained by the changes of the faults during it."""
-_NO_DURATION = {"restart", "upgrade"}
-"""The faults whose outage no scenario can lengthen, so that all of it has been examined."""
 _TOO_SHORT = "lengthen the fault, or shorten 'within'"
 _SLOWED = Gap(
     "a link, clock or resource fault on every possible quorum may explain that",
@@ -52,6 +50,7 @@ class Available(Predicate, name="available", short="within"):
     quorum or a helper in front of it, or if ``fact`` is not observed there.
     """
 
+    detects_defect = "outage"
     requires_activity = True
     reviews_window = True
     within: DurationField
@@ -178,7 +177,7 @@ class Available(Predicate, name="available", short="within"):
             return None
         for work in works:
             outages, survived = [], set()
-            for name, (kind, period, end) in faults.items():
+            for name, (kind, period, end, _) in faults.items():
                 last = work.last(period, period.start, end)
                 if end - (last or period.start) > max(RESOLUTION_S, work.usual_s):
                     outages.append((kind, name, period.is_slowed, (last or period.start, end)))
@@ -187,7 +186,7 @@ class Available(Predicate, name="available", short="within"):
             # An outage of a slowed quorum is a gap however long its fault lasts, so 'missing' may excuse it.
             is_allowed = view.allows_gaps(span for *_, is_slowed, span in outages if is_slowed)
             for kind, name, is_slowed, (start, _) in sorted(outages):
-                if kind not in survived | _NO_DURATION and not (is_slowed and is_allowed):
+                if kind not in survived and not faults[name].only_restarts and not (is_slowed and is_allowed):
                     text = f"{work.symptom} from {view.at(start)} to the end of {name}"
                     return Gap(f"{text}, and no fault left a quorum for over {self.within}", _TOO_SHORT)
         return None
