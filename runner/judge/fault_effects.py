@@ -155,7 +155,8 @@ def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
 
 def _downtime(index: JournalIndex, occurrence: Occurrence) -> str:
     """Require that each target, once stopped, was gone for the resolution or half of the planned time."""
-    for node in sorted({stop.node for stop in index.processes.stops}.intersection(occurrence.targets)):
+    stopped_nodes = {stop.node for stop in index.processes.stops if not stop.forced}  # that is a gap already
+    for node in sorted(stopped_nodes.intersection(occurrence.targets)):
         starts = [
             one["t"] for one in index.lifecycle_events if (one["event"], one.get("node")) == ("started", node)
         ]

@@ -163,7 +163,7 @@ class FactHistory:
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}
         self.placement = Placement(proxy(self))  # judging must create no reference cycle
-        self.reorgs = Reorgs(self.placement)
+        self.reorgs = Reorgs(self.restarts, self.placement)
         self.states = NodeStates()
         self.down: dict[str, list[tuple[float, float | None]]] = {}
         """Node → the periods of ``states`` so far in which it owed no response. None: it has not ended."""

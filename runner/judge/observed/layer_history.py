@@ -46,7 +46,7 @@ class LayerHistory(FactHistory):
         self._full_history = full_history
         self._nodes = nodes
         self.prefix = f"{layer}:"
-        self.reorgs = Reorgs(full_history.placement)
+        self.reorgs = Reorgs(full_history.restarts, full_history.placement)
         self.late_intervals = self._layer_facts(full_history.late_intervals)
         self.possible_gaps_s = self._layer_facts(full_history.possible_gaps_s)
 

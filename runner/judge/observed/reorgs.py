@@ -14,7 +14,7 @@ from functools import partial
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.observed.placement import Placement
+from runner.judge.observed.placement import START_NOTICED_S, Placement
 from runner.judge.observed.snapshot import EMPTY, Point
 
 REREAD_SAMPLES = 6
@@ -303,8 +303,9 @@ class _NodeReorgs:
 class Reorgs:
     """The reorgs of all nodes. Reports are only queued until a depth is needed, which is rare."""
 
-    def __init__(self, placement: Placement) -> None:
-        self._placement = placement
+    def __init__(self, restarts: Mapping[str, Sequence[float]], placement: Placement | None = None) -> None:
+        """Without a ``placement``, only the times of the ``restarts`` are known."""
+        self._restarts, self._placement = restarts, placement
         self._queued: list[tuple[float, Sequence[str], Sequence[Point], Point | None]] = []
         self._nodes: dict[str, _NodeReorgs] = {}
 
@@ -369,7 +370,11 @@ class Reorgs:
         return deepest(*(Depth(*own.bounds(reorg)) for reorg in earlier if reorg.noticed_at >= since))
 
     def _empty(self, node: str) -> _NodeReorgs:
-        return _NodeReorgs(partial(self._placement.may_span_restart, node, "head"))
+        if self._placement:
+            return _NodeReorgs(partial(self._placement.may_span_restart, node, "head"))
+        return _NodeReorgs(
+            lambda a, b: any(a < t <= b + START_NOTICED_S for t in self._restarts.get(node, ()))
+        )
 
     def _catch_up(self) -> None:
         """Process the queued reports of blocks, and empty the queue."""

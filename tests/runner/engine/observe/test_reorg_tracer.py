@@ -3,10 +3,7 @@
 import pytest
 
 from runner.engine.observe.reorg_tracer import ReorgTracer
-from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.reorgs import Reorgs
-
-WITHOUT_RESTARTS = FactHistory()
 
 
 def test_second_reorg_does_not_cancel_the_ancestor_search_of_the_first():
@@ -27,7 +24,7 @@ def test_second_reorg_does_not_cancel_the_ancestor_search_of_the_first():
 
 def traced_depth(samples, chain):
     """Return the depth bounds after ``samples`` of (tip, blocks read) and the search in ``chain``."""
-    tracer, reorgs, previous = ReorgTracer(), Reorgs(WITHOUT_RESTARTS.placement), None
+    tracer, reorgs, previous = ReorgTracer(), Reorgs({}), None
     for t, (tip, points) in enumerate(samples):
         tracer.saw_tip(tip, t)
         tracer.check(points, t)

@@ -2,15 +2,12 @@
 
 import pytest
 
-from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.reorgs import Reorgs
-
-WITHOUT_RESTARTS = FactHistory()
 
 
 def reported(heights):
     """Return the reorgs of a node that reports its three newest blocks once per second."""
-    reorgs = Reorgs(WITHOUT_RESTARTS.placement)
+    reorgs = Reorgs({})
     for t, height in enumerate(heights):
         recent = [(h, f"b{h}") for h in range(height - 2, height + 1)]
         reorgs.record(t, ["n1"], recent, recent[-1])
