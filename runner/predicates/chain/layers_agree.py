@@ -136,7 +136,7 @@ class LayersAgree(NodePredicate, name="layers_agree"):
             if heights is None:
                 continue
             # Take the other client's responses from between the first and last poll that showed this head.
-            first = memories[other].visibility.first_current(other, HEAD, heights.unchanged_since())
+            first = current_from(memories[other], other, HEAD, heights.unchanged_since())
             last = polled_at(memories[stuck], stuck, HEAD, view.now.t)
             if first >= last:
                 continue
