@@ -51,7 +51,7 @@ install_packages() {
     return 1
   fi
   apt-get update -qq
-  apt_install docker.io nftables iproute2 util-linux e2fsprogs binutils gcc libc6-dev musl-tools csh user-mode-linux \
+  apt_install docker.io tini nftables iproute2 util-linux e2fsprogs binutils gcc libc6-dev musl-tools csh user-mode-linux \
     gcc-aarch64-linux-gnu binutils-aarch64-linux-gnu libc6-dev-arm64-cross \
     chromium chromium-driver containerd runc containernetworking-plugins openssl prometheus prometheus-alertmanager \
     etcd-server litecoind nats-server prometheus-pushgateway redis-server

@@ -20,7 +20,7 @@ class Kill(Fault, Targets, kind="kill", short="of"):
     """
 
     signal: Signal = "kill"
-    """Signal to send: SIGKILL, SIGTERM, SIGINT, SIGQUIT or SIGABRT."""
+    """Signal to send: SIGKILL, SIGINT, SIGQUIT or SIGABRT. ``term`` is the node's graceful stop."""
     wipe: bool = False
     """Whether to empty the node's data folder before the restart."""
 

@@ -13,7 +13,7 @@ class Restart(Fault, Targets, kind="restart", short="of", momentary=True):
     """Terminates the targets' processes and restarts them immediately. It takes no ``for``."""
 
     signal: Signal = "kill"
-    """Signal to send: SIGKILL, SIGTERM, SIGINT, SIGQUIT or SIGABRT."""
+    """Signal to send: SIGKILL, SIGINT, SIGQUIT or SIGABRT. ``term`` is the node's graceful stop."""
     wipe: bool = False
     """Whether to empty the node's data folder before the restart."""
 

@@ -21,8 +21,8 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     returns with the version scheduled for that time. The end of the run changes no node's version, so a
     one-way migration is safe. Only nodes that Seatrial starts or deploys can be upgraded.
 
-    For a chain that stops at an upgrade height, add ``upon``. Each node is then upgraded by itself, as under
-    Cosmovisor: ``{when: {log: 'NEEDED at height: 24'}, within: 2m, upgrade: {to: v2, upon: halt}}``.
+    For a chain that stops at an upgrade height, add ``upon``. Each node is then upgraded by itself:
+    ``{when: {log: 'NEEDED at height: 24'}, within: 2m, upgrade: {to: v2, upon: halt}}``.
     """
 
     to: Annotated[str, Field(pattern=f"^{NAME}$")]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
 from collections.abc import Callable, Mapping, Sequence
@@ -22,6 +23,7 @@ STOP_S = 10.0
 """The stop timeout of a node whose group and platform set none."""
 LONGEST_STOP_S = 3600.0
 """The stop timeout on a platform that would wait forever."""
+_PLATFORM_DELAY_S = 5.0
 
 File = tuple[str, int, int]
 """A file's path, size and modification time."""
@@ -52,6 +54,7 @@ class QueuedCommand(NamedTuple):
     """Receives the last line of output first, if the command succeeded."""
     delegate: Callable[[], None] | None = None
     """Asks the runner to perform the command, instead of running ``argv``."""
+    within_s: float | None = None
 
 
 class PendingReplacement(NamedTuple):
@@ -124,6 +127,13 @@ class Spec(NamedTuple):
     stop_s: float = STOP_S
     """The time from a fault's signal until SIGKILL."""
     has_watchdog: bool = False
+    stop: Sequence[str] = ()
+    """The host command with which the node's platform stops it gracefully."""
+    runner_stops: bool = False
+    """Whether a graceful stop begins with the runner, which performs it or runs its hooks."""
+    stop_signal: int | None = None
+    stop_margin_s: float = 0.0
+    """The time after ``stop_s`` in which SIGKILL is left to the platform. Its hook may take as long again."""
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -292,6 +302,8 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         raise ValueError(f"{name!r} is not a valid node name")
     if restarts not in ("never", "always"):
         raise ValueError(f"{name}: 'restarts' must be 'never' or 'always', not {restarts!r}")
+    has_own_timeout = raw.get("stop_s") is not None
+    stop_s = _stop_timeout_s(raw.get("stop_s" if has_own_timeout else "platform_stop_s"))
     return Spec(
         name=name,
         run=tuple(map(str, raw.get("run") or ())),
@@ -317,8 +329,21 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         runner_starts=string_field(raw, "runner_starts"),
         intercept=bool(raw.get("intercept")),
         has_watchdog=bool(raw.get("has_watchdog")),
-        stop_s=_stop_timeout_s(raw.get("stop_s")),
+        stop_s=stop_s,
+        stop=tuple(map(str, raw.get("stop") or ())),
+        runner_stops=bool(raw.get("runner_stops")),
+        stop_signal=_stop_signal(raw),
+        stop_margin_s=0.0 if has_own_timeout else stop_s + _PLATFORM_DELAY_S,
     )
+
+
+def _stop_signal(raw: Mapping[str, Any]) -> int | None:
+    if own := string_field(raw, "stop_signal"):
+        return signal_number(own)
+    text = string_field(raw, "platform_stop_signal") or ""
+    with contextlib.suppress(ValueError):  # such as RTMIN+3, which only the platform has to understand
+        return int(signal.Signals(int(text))) if text.isdecimal() else signal_number(text)
+    return None
 
 
 def _stop_timeout_s(seconds: Any) -> float:

@@ -316,6 +316,11 @@ class Server:
         self._timeline.require_nodes([request["node"]])
         return {"interrupted": finish_start(self._nodes[request["node"]], string_field(request, "error"))}
 
+    def _do_resume_stop(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Take over a graceful stop from the runner."""
+        self._timeline.require_nodes([request["node"]])
+        return {"running": self._nodes.resume_stop(request["node"], int(request["pid"]))}
+
     def _do_describe(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Update node specifications once addresses are known, effective from the next start."""
         specs = [read_spec(raw) for raw in request["nodes"]]

@@ -190,6 +190,7 @@ class AgentEvents:
         if name == "stopping":
             stop = group_of(self._live.driver.network, event["node"]).stop
             event = {**event, "clean_codes": stop.clean_codes} if stop and stop.clean_codes else event
+            event = {**event, "strict": True} if self._live.driver.network.format > 1 else event
         if name in ("started", "resumed"):
             self._record_start(event)
         if name in ("started", "exited"):

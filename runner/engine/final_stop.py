@@ -56,7 +56,7 @@ def stop_each_version(live: FinalStopContext, scenario: Scenario) -> None:
 def _wait_until(live: FinalStopContext, count: int, sent_at: float) -> float:
     stops = [stop for stop in live.watch.history.memory.processes.stops if stop.is_final]
     ends = [
-        stop.began + stop.timeout_s + STOP_REPORT_S
+        stop.began + stop.limit_s + STOP_REPORT_S
         if stop.end == inf
         else stop.end + CODE_REPORT_S * (stop.code is None)
         for stop in stops

@@ -97,6 +97,7 @@ def _network_for(plan: Plan, *, externally_controlled: bool) -> Network:
         intercepted=intercepted_nodes(plan),
         lasts_s=faults_end_s,
         seed=plan.seed,
+        format=plan.scenario.format,
     )
 
 

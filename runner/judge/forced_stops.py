@@ -9,7 +9,7 @@ from runner.judge.findings.finding import Answer, Finding
 from runner.judge.observed.process_index import ProcessIndex
 
 REMEDY = (
-    "raise 'stop.timeout' in the node's group, or make the node handle SIGTERM; "
+    "raise 'stop.timeout' in the node's group, or make the node handle SIGTERM (an entrypoint needs 'exec'); "
     "'no_crash: {stop_within: …}' makes a slow stop a violation"
 )
 

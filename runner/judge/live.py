@@ -543,7 +543,7 @@ class LiveJudge:
     def _stops(self, now: float) -> Iterator[Stop]:
         """Yield the stops so far, without those whose end is overdue because their host is lost."""
         for stop in self.history.memory.processes.stops:
-            if stop.end < inf or now < stop.began + stop.timeout_s + STOP_REPORT_S:
+            if stop.end < inf or now < stop.began + stop.limit_s + STOP_REPORT_S:
                 yield stop
 
     def longest_stop_s(self, now: float) -> float:

@@ -111,7 +111,7 @@ class DiscoveredGroup(Values):
     ready: Ready | None = None
     """Readiness check, which decides when a node has started."""
     stop: StopSettings | None = None
-    """Timeout and clean exit codes of a graceful stop: ``{timeout: 2m, clean_codes: [0]}``."""
+    """Signal, timeout and clean exit codes of a graceful stop: ``{timeout: 2m, clean_codes: [0]}``."""
     names: Annotated[list[Text], Field(min_length=1)] | None = None
     """Names of the nodes that ``deploy`` creates. Required only if its files do not show them: with ``up``,
     or if an operator or a DaemonSet creates the pods."""

@@ -75,14 +75,20 @@ class StopSettings(Values):
     A fatal signal or a panic during the stop is a crash, and violates ``no_crash``.
     """
 
+    signal: Literal["term", "int", "quit", "hup", "usr1", "usr2"] | None = None
+    """Signal that an ``upgrade``, ``signal: term`` and the final stop send. Default: ``term``, or the stop
+    signal of the container or systemd unit. If it is set, Seatrial sends it in the platform's place, and a
+    unit's ``ExecStop`` does not run.
+    """
     timeout: DurationField | None = None
-    """Time from the signal until Seatrial sends SIGKILL. Such a forced stop makes the run inconclusive.
+    """Time from the start of the stop until SIGKILL. Such a forced stop makes the run inconclusive.
     Default: the container's ``stop_grace_period``, the pod's ``terminationGracePeriodSeconds`` (at least 2 s)
-    or the unit's ``TimeoutStopSec``; otherwise ``10s``.
+    or the unit's ``TimeoutStopSec``; otherwise ``10s``. A unit's timeout can only be shortened.
     """
     clean_codes: Annotated[list[Annotated[int, Field(ge=0, le=255)]], Field(min_length=1)] | None = None
     """Exit codes of a clean stop; any other is a crash. Death by signal n is 128 + n, so 143 for SIGTERM.
-    Default: every code, unless it shows a fatal signal or a panic.
+    Default: 0 and the code of the stop signal. Format 1 accepts other codes too, with a caveat, unless they
+    show a fatal signal or a panic.
     """
 
     @field_validator("timeout")
@@ -248,9 +254,14 @@ class Group:
         """The group's ports by name, including those of the built-in network."""
         return {**(DEVNET_PORTS if self.use == "devnet" else {}), **self.ports}
 
-    def stop_s(self, platform_s: float | None = None) -> float | None:
-        """Return the group's stop timeout, or else the platform's."""
-        return self.stop.timeout.seconds() if self.stop and self.stop.timeout else platform_s
+    def stop_s(self) -> float | None:
+        """Return the group's own stop timeout."""
+        return self.stop.timeout.seconds() if self.stop and self.stop.timeout else None
+
+    @property
+    def stop_signal(self) -> str | None:
+        """The group's own stop signal."""
+        return self.stop.signal if self.stop else None
 
 
 class Setup(Targets):
@@ -368,6 +379,8 @@ class Network:
     """The absolute path of the file that defines the network."""
     seed: int = field(default=0, kw_only=True)
     """The run's seed, which determines a random topology; set by the engine."""
+    format: int = field(default=1, kw_only=True)
+    """The format of the run's scenario; set by the engine."""
     deploy: Deploy | None = field(default=None, kw_only=True)
     """How each trial deploys the network; None if it exists already or the driver starts it."""
     operations: Mapping[str, Request] = field(default_factory=dict, kw_only=True)

@@ -248,8 +248,8 @@ class FoundDriver(abc.ABC):
                 "version": group.version,
                 "versions": {version: {} for version in group.versions},
             }
-        if (stop_s := group.stop_s(self._platform_stop_s(node))) is not None:
-            description["stop_s"] = stop_s
+        stop = {"stop_s": group.stop_s(), "stop_signal": group.stop_signal}
+        description |= {key: value for key, value in stop.items() if value is not None}
         if group.addresses:
             description["addresses"] = [self._put(address, node.name) for address in group.addresses]
         if group.run:
@@ -262,10 +262,6 @@ class FoundDriver(abc.ABC):
             if path is not None:
                 description[key] = str(path)
         return description
-
-    def _platform_stop_s(self, node: NodeInfo) -> float | None:
-        """Return the stop timeout of a node's container or pod. The agent reads that of a systemd unit."""
-        return None
 
     def _path(self, text: str, name: str) -> Path:
         """Expand a node's variables in a path, and resolve it against the scenario's folder."""

@@ -299,6 +299,7 @@ class LocalDriver:
             "data": str(self.data_of(node.name)),
             "restarts": group.restarts,
             "stop_s": group.stop_s(),
+            "stop_signal": group.stop_signal,
             "ports": dict(group.known_ports),
             "spawner": "devnet" if is_devnet else None,
             "files": self._expanded_files(node, group) if argv else {},

@@ -12,7 +12,7 @@ class StopVerdict:
 
     node: str
     at_s: float
-    """When the signal was sent, in timeline seconds."""
+    """When the stop began, in timeline seconds."""
     duration_s: float | None
     """The time until the node's programs had ended; null if the run ended first."""
     timeout_s: float
@@ -20,7 +20,7 @@ class StopVerdict:
     code: int | None
     """The exit code, negative for a signal; null if unknown."""
     forced: bool
-    """Whether Seatrial sent SIGKILL."""
+    """Whether Seatrial or the platform sent SIGKILL."""
     outcome: StopOutcome
     """``interrupted``: by a ``kill``, a planned exit or the end of the run. ``unknown``: possibly a crash."""
     log_line: str = ""

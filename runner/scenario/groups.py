@@ -71,7 +71,7 @@ class GroupFields(Values):
     ready: Ready | None = None
     """Readiness check that determines when a node has started."""
     stop: StopSettings | None = None
-    """Timeout and clean exit codes of a graceful stop: ``{timeout: 2m, clean_codes: [0]}``."""
+    """Signal, timeout and clean exit codes of a graceful stop: ``{timeout: 2m, clean_codes: [0]}``."""
     restarts: Literal["never", "always"] = "never"
     """Restart policy for a process that exits by itself."""
     stake: float | list[float] | dict[str, int] | None = None

@@ -41,6 +41,7 @@ SMALL = {
     "shape": "0.3",
     "sockets": "20",
     "steps": "10",
+    "stop": "1",
     "trial_gap": "2",
     "udp": "10",
 }

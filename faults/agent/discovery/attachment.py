@@ -9,11 +9,11 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
 from faults.agent.discovery.container_cgroups import CONTAINER
-from faults.agent.discovery.container_engines import is_name, look_up, stop_start_commands
+from faults.agent.discovery.container_engines import is_name, look_up, stop_command, stop_start_commands
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
 from faults.agent.discovery.restart_records import RestartRecord
-from faults.agent.discovery.supervisor_state import unit_commands, unit_stop_s
+from faults.agent.discovery.supervisor_state import unit_commands, unit_property, unit_stop_s
 from faults.agent.node_state import Node, Spec, read_spec
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
@@ -210,7 +210,7 @@ class AttachedNodes:
         """Raise ValueError if two nodes have the same processes, or a node's cannot be identified."""
         name_by_identity: dict[Any, str] = {}
         for node in nodes:
-            if node.absent:
+            if node.absent or _location(node).has_no_namespace:
                 continue
             location = _location(node)
             if location.shared and location.main is None:
@@ -241,8 +241,8 @@ class AttachedNodes:
 def _attached_spec(raw: Mapping[str, Any]) -> Spec:
     """Parse an existing node's description, completed with the settings of its container or systemd unit."""
     fixed_settings: dict[str, Any] = {"restarts": "never", "spawner": None, "files": {}}
-    if raw.get("stop_s") is not None:  # the group's timeout overrides the platform's
-        fixed_settings["stop_s"] = raw["stop_s"]
+    if raw.get("stop_signal"):  # the platform would send its own
+        fixed_settings["stop"] = ()
     return read_spec({**raw, **_container_settings(raw), **_unit_settings(raw), **fixed_settings})
 
 
@@ -264,7 +264,9 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     return {
         **stop_start_commands(settings, name),
         "log": raw.get("log") or settings.log,
-        "stop_s": settings.stop_s,
+        "stop": stop_command(settings.client, name, raw.get("stop_s")),
+        "platform_stop_s": settings.stop_s,
+        "platform_stop_signal": settings.stop_signal,
     }
 
 
@@ -278,9 +280,13 @@ def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
         return {}
     commands = unit_commands(unit)
     has_own_start_method = any(map(raw.get, ("run", "back", "supervised")))
+    own_s, unit_s = raw.get("stop_s"), unit_stop_s(unit)
+    is_cut_short = not has_own_start_method and 0 < (unit_s or 0) < (own_s or 0)
     return {
         **({"state": commands["state"]} if has_own_start_method else commands),
-        "stop_s": unit_stop_s(unit),
+        "stop_s": None if is_cut_short else own_s,
+        "platform_stop_s": unit_s,
+        "platform_stop_signal": unit_property(unit, "KillSignal"),
         "has_watchdog": (unit_stop_s(unit, "WatchdogUSec") or 0) > 0,
     }
 

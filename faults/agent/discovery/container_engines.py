@@ -7,6 +7,7 @@ cgroups (``container_cgroups``).
 from __future__ import annotations
 
 import json
+import math
 import os
 import re
 import subprocess
@@ -30,6 +31,7 @@ class ContainerInfo(NamedTuple):
     """Whether it is removed when it ends (``--rm``)."""
     stop_s: float | None = None
     """Its stop timeout, if it sets one."""
+    stop_signal: str = ""
 
 
 def is_name(text: str) -> bool:
@@ -80,6 +82,11 @@ def lifecycle_commands(client: Sequence[str], name: str) -> dict[str, list[str]]
     }
 
 
+def stop_command(client: Sequence[str], name: str, timeout_s: float | None) -> list[str]:
+    """Return the command for a graceful stop, by default with the container's own timeout."""
+    return [*client, "stop", *(() if timeout_s is None else ("-t", str(math.ceil(timeout_s)))), name]
+
+
 def _endpoint(engine: str) -> list[str]:
     """Return DOCKER_HOST as CLI arguments, since a later undo runs with a different environment."""
     host = os.environ.get("DOCKER_HOST")
@@ -90,8 +97,9 @@ def _parse_inspection(raw: Mapping[str, Any], client: Sequence[str]) -> Containe
     config = raw.get("HostConfig") or {}
     log = raw.get("LogPath") or (config.get("LogConfig") or {}).get("Path")
     is_auto_removed = bool(config.get("AutoRemove"))
-    stop_s = (raw.get("Config") or {}).get("StopTimeout")
-    return ContainerInfo(str(raw["Id"]), client, log=log or None, passing=is_auto_removed, stop_s=stop_s)
+    settings = raw.get("Config") or {}
+    stop_s, stop_signal = settings.get("StopTimeout"), str(settings.get("StopSignal") or "")
+    return ContainerInfo(str(raw["Id"]), client, log or None, is_auto_removed, stop_s, stop_signal)
 
 
 def _last_line(output: bytes) -> str:

@@ -85,7 +85,7 @@ class _CommandRestart:
         if node.spec.state:
             _poll_state(loop, node, self._on_result, self._start_if_stopped, delay_s=0.0)
         else:
-            _enqueue(loop, node, self._start_command)
+            enqueue(loop, node, self._start_command)
 
     def _is_pending(self) -> bool:
         """Return whether the node still waits for this restart, which has neither ended nor been replaced."""
@@ -114,7 +114,7 @@ class _CommandRestart:
             expected_restarts = node.restart_offset + self._exits_before_start
             has_unseen_exit = (state.restarts or 0) > expected_restarts
             node.is_counter_lost = has_unseen_exit or state.status == "running"
-        _enqueue(self._loop, node, self._start_command)
+        enqueue(self._loop, node, self._start_command)
         return True
 
     def _on_command_ended(self, error: str | None) -> None:
@@ -212,7 +212,7 @@ def read_state(
         ended=lambda _: received(parse_state(output[-1])),
         printed=output.append,
     )
-    _enqueue(loop, node, command)
+    enqueue(loop, node, command)
 
 
 def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) -> None:
@@ -231,7 +231,7 @@ def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) ->
         stop_command = QueuedCommand(
             argv=node.spec.down, wanted=lambda: node.desired.status == DOWN, ended=on_command_ended
         )
-        _enqueue(loop, node, stop_command)
+        enqueue(loop, node, stop_command)
 
 
 def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[[], None]) -> None:
@@ -253,7 +253,7 @@ def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[
     loop.after(min(_SUPERVISOR_S + 2 * last_restart_delay_s, _APPEAR_TIMEOUT_S), on_timeout)
 
 
-def _enqueue(loop: Loop, node: Node, command: QueuedCommand) -> None:
+def enqueue(loop: Loop, node: Node, command: QueuedCommand) -> None:
     """Queue a host command for the node, and start it if no other is queued."""
     node.command_queue.append(command)
     if len(node.command_queue) == 1:
@@ -270,6 +270,7 @@ def _run_next(loop: Loop, node: Node) -> None:
     if not node.command_queue:
         return
     command = node.command_queue[0]
+    within_s = command.within_s or _COMMAND_TIMEOUT_S
 
     def on_exit() -> None:
         """Reap the host command, pass on its last line of output if it succeeded, and finish it."""
@@ -277,7 +278,7 @@ def _run_next(loop: Loop, node: Node) -> None:
         timeout_timer.cancel()
         error = running.failure()
         if error and now() >= deadline:
-            error = f"{' '.join(command.argv)}: it timed out after {_COMMAND_TIMEOUT_S:g} s"
+            error = f"{' '.join(command.argv)}: it timed out after {within_s:g} s"
         if error is None and command.printed:
             command.printed(running.last_line)
         finish(error)
@@ -297,7 +298,7 @@ def _run_next(loop: Loop, node: Node) -> None:
     except OSError as problem:
         finish(str(problem.strerror))
         return
-    deadline = now() + _COMMAND_TIMEOUT_S
+    deadline = now() + within_s
     timeout_timer = loop.at(deadline, running.end)
     loop.when_readable(running.pidfd, on_exit)
 

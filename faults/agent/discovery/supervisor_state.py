@@ -60,23 +60,30 @@ def _parse_unit_properties(fields: list[str]) -> SupervisorState:
 
 
 def unit_commands(unit: str) -> dict[str, list[str]]:
-    """Return the commands that stop (``down``), start (``back``) and inspect (``state``) a systemd unit."""
+    """Return the commands that stop (``stop``, ``down``), start (``back``) and inspect (``state``) a unit."""
     # ``reset-failed`` clears the start rate limit, which repeated faults reach, and the restart counter.
     start = 'systemctl reset-failed -- "$0" 2>/dev/null; exec systemctl start -- "$0"'
     return {
         "down": ["systemctl", "stop", "--", unit],
+        # Units that require this one would stop too, and ``back`` would not start them again.
+        "stop": ["systemctl", "stop", "--job-mode=ignore-requirements", "--", unit],
         "back": ["sh", "-c", start, unit],
         "state": ["sh", "-c", f'echo $(systemctl show --property={_UNIT_PROPERTIES} -- "$0")', unit],
     }
 
 
-def unit_stop_s(unit: str, name: str = "TimeoutStopUSec") -> float | None:
-    """Return one of a unit's timeouts: -1 if it has no limit, and None if systemd does not report it."""
+def unit_property(unit: str, name: str) -> str:
+    """Return a property of a unit; empty if systemd does not report it."""
     argv = ["systemctl", "show", f"--property={name}", "--value", "--", unit]
     try:
-        text = subprocess.run(argv, capture_output=True, text=True, timeout=5, check=False).stdout.strip()
+        return subprocess.run(argv, capture_output=True, text=True, timeout=5, check=False).stdout.strip()
     except (OSError, subprocess.TimeoutExpired):
-        return None
+        return ""
+
+
+def unit_stop_s(unit: str, name: str = "TimeoutStopUSec") -> float | None:
+    """Return one of a unit's timeouts: -1 if it has no limit, and None if systemd does not report it."""
+    text = unit_property(unit, name)
     parts = re.findall(rf"\b(\d+(?:\.\d+)?)({'|'.join(_SECONDS)})\b", text)  # such as "1min 30s"
     return -1 if text == "infinity" else sum(float(number) * _SECONDS[name] for number, name in parts) or None
 

@@ -210,8 +210,10 @@ class NodeTracker:
         if node.starting:
             return None  # the agent is starting it, and it may not be in its namespace yet
         try:
-            # After a fault's stop, the runner decides which container is the node.
-            is_ours = node.is_exit_expected or node.must_stop or node.replacement
+            # After a fault's stop, the runner decides which container is the node. But its report would
+            # come too late to keep the node down.
+            is_kept_down = node.desired.status == DOWN and node.down_reported
+            is_ours = node.replacement or ((node.is_exit_expected or node.must_stop) and not is_kept_down)
             processes = self._attached.rediscover(location, None if is_ours else node.spec.container)
             if processes:
                 # A new cgroup under the same container name means that the container was recreated.

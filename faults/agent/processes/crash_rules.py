@@ -12,8 +12,9 @@ _COMPANION_S = 5.0
 _FATAL = {-signal.SIGABRT, -signal.SIGBUS, -signal.SIGFPE, -signal.SIGILL, -signal.SIGSEGV, -signal.SIGTRAP}
 _STOPPED = {None, 0, -signal.SIGTERM, 128 + signal.SIGTERM}
 
-UTILITIES = frozenset(
-    {"sh", "ash", "bash", "dash", "ksh", "zsh", "busybox", "tini", "docker-init", "dumb-init", "su", "sudo"}
+SHELLS = frozenset({"sh", "ash", "bash", "dash", "ksh", "zsh", "busybox"})
+UTILITIES = SHELLS.union(
+    {"tini", "docker-init", "dumb-init", "su", "sudo"}
     | {"sleep", "timeout", "flock", "tail", "tee", "cat", "grep", "sed", "awk", "gawk", "mawk", "logger"}
     | {"coreutils", "curl", "wget", "ping", "dig", "nslookup", "getent", "nc", "nc.openbsd", "nc.traditional"}
 )

@@ -13,15 +13,17 @@ from faults.agent.discovery.location import NodeLocation
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel import syscalls
 from faults.agent.monitor.logs import container_logs
-from faults.agent.monitor.logs.crash_line import PANIC, crash_line
+from faults.agent.monitor.logs.crash_line import panic_line
 from faults.agent.node_state import Emit, Node
 from faults.agent.processes import process_info
-from faults.agent.processes.crash_rules import UTILITIES
 from faults.agent.processes.members import Member, is_alive
+from faults.agent.processes.process_roles import ProcessRoles
 from faults.agent.processes.signal_tasks import TerminateTask
+from faults.agent.processes.stop_delivery import StopDelivery
 
 _LOG_DELAY_S = 0.3
-"""A container runtime copies a process's last output to the log after the exit."""
+"""A container runtime or a pipe copies a process's last output to the log after the exit."""
+_KILLED = (None, -signal.SIGKILL)
 
 
 class GracefulStop:
@@ -42,31 +44,34 @@ class GracefulStop:
         """Begin to watch a node with a live main process. Call this before ``task`` sends its signal."""
         self._loop, self._emit, self._node, self._task = loop, emit, node, task
         self._on_unknown_code, node.on_stop_exit = on_unknown_code, self.exited
-        self._began, self._log = now(), node.spec.log
-        self._log_size = container_logs.size(self._log) if self._log else 0
-        self._main = self._program = node.pid or 0
-        self._names = {self._main: process_info.executable(self._main)}
+        self._began = now()
+        own = [member for member in members if not _is_sidecar(node, member.pid)]
+        self._roles = roles = ProcessRoles(node.pid or 0, own)
         self._codes: dict[int, int | None] = {}
-        location, is_wrapped = node.location, self._names[self._main] in UTILITIES
-        programs = []
-        for member in sorted(members, key=lambda member: (member.started, member.pid)):
-            name = process_info.executable(member.pid)
-            if member.pid == self._main or not name or name in UTILITIES:
-                continue
-            if isinstance(location, NodeLocation) and location.is_sidecar(member.pid, node.spec.container):
-                continue
+        self._watched = [roles.main]
+        for pid in (pid for pid in roles.programs if pid != roles.main):
             with contextlib.suppress(OSError):
-                pidfd = syscalls.pidfd_open(member.pid)
-                loop.when_readable(pidfd, partial(self._child_exited, member.pid, pidfd))
-                self._names[member.pid] = name
-                programs.append(member)
-        if is_wrapped and programs:  # a shell dies of the signal, whatever becomes of its program
-            servers = (member for member in programs if process_info.listens(member.pid, member.parent))
-            self._program = next(servers, programs[0]).pid
-        name = signal.Signals(task.number).name.removeprefix("SIG").lower()
-        emit("stopping", node=node.name, signal=name, timeout_s=node.spec.stop_s)
+                pidfd = syscalls.pidfd_open(pid)
+                loop.when_readable(pidfd, partial(self._child_exited, pid, pidfd))
+                self._watched.append(pid)
+        self._stderr = _open_stderr(roles.principals[0], node.spec.log)
+        logs = (node.spec.log, None if self._stderr is None else f"/proc/self/fd/{self._stderr}")
+        self._log_sizes = {log: container_logs.size(log) for log in logs if log}
+        self._delivery = delivery = StopDelivery(loop, emit, node, task, roles, self._codes)
+        self._usual_codes = {0, *(code for n in delivery.signal_numbers for code in (-n, 128 + n))}
+        emit(
+            "stopping",
+            node=node.name,
+            signal=signal.Signals(task.number).name.removeprefix("SIG").lower(),
+            signal_numbers=delivery.signal_numbers,
+            timeout_s=node.spec.stop_s,
+            limit_s=delivery.limit_s,
+        )
         if task.force_at > now() and not task.is_overruled:
-            task.force_at = now() + node.spec.stop_s  # the timeout counts from the signal
+            task.force_at = now() + delivery.limit_s  # the timeout counts from the signal
+        if task.number in (signal.SIGTERM, signal.SIGINT):
+            task.delivery, task.pids = delivery, [member.pid for member in members]
+            delivery.begin()
 
     def _child_exited(self, pid: int, pidfd: int) -> None:
         if is_alive(pid):  # a stale event for a reused descriptor
@@ -78,39 +83,66 @@ class GracefulStop:
 
     def exited(self, pid: int, code: int | None) -> None:
         """Record the exit of one process. ``code`` is negative for a signal, and None if unknown."""
-        if pid not in self._names or pid in self._codes:
+        if pid not in self._watched or pid in self._codes:
             return
         self._codes[pid] = code
-        if len(self._codes) < len(self._names):
+        if len(self._codes) < len(self._watched):
             return
         self._node.on_stop_exit = None
-        code = self._codes[self._program]
-        if code is None and self._codes[self._main] != -self._task.first_signal:
-            code = self._codes[self._main]  # a wrapper that survives the signal passes the code on
-        fields: dict[str, Any] = {
-            "at": round(now(), 6),
-            "took_s": round(now() - self._began, 6),
-            "code": code,
-        }
-        # A process that had just exited by itself may still have been sent SIGKILL.
-        fields["forced"] = any(
-            self._codes.get(pid, 0) in (None, -signal.SIGKILL) for pid in self._task.killed
+        program, main_code, took_s = (
+            self._deciding_process(),
+            self._codes[self._roles.main],
+            now() - self._began,
         )
+        code = self._codes[program]
+        if code is None and -(main_code or 0) not in self._delivery.signal_numbers:
+            code = main_code  # a wrapper that survives the signal passes the code on
+        fields: dict[str, Any] = {"at": round(now(), 6), "took_s": round(took_s, 6), "code": code}
+        has_timed_out = self._delivery.by_platform and took_s >= self._node.spec.stop_s
+        killed = self._task.killed | ({program, self._roles.main} if has_timed_out else set())
+        # A process that had just exited by itself may still have been sent SIGKILL.
+        fields["forced"] = any(self._codes.get(pid, 0) in _KILLED for pid in killed)
         if fields["forced"] and self._task.is_overruled:
             fields["interrupted"] = True
-        if others := [[self._names[pid], code] for pid, code in self._codes.items() if pid != self._program]:
+        if others := [[self._roles.names[pid], code] for pid, code in self._codes.items() if pid != program]:
             fields["others"] = others
-        self._report(fields, may_wait=self._node.location.is_discovered)
+        self._report(fields, may_wait=self._node.location.is_discovered or bool(self._roles.log_readers))
+
+    def _deciding_process(self) -> int:
+        """Return the process whose exit code stands for the node: preferably one that has failed."""
+        roles, codes = self._roles, self._codes
+        principals = [pid for pid in roles.principals if pid in codes] or [roles.main]
+        # When a container's first process exits, the kernel kills the rest, such as an exporter.
+        candidates = [pid for pid in principals if codes[pid] != -signal.SIGKILL] or principals
+        if self._delivery.by_platform or roles.main in roles.programs or not roles.servers:
+            candidates.append(roles.main)
+        return next(
+            (pid for pid in candidates if codes[pid] not in (None, *self._usual_codes)), candidates[0]
+        )
 
     def _report(self, fields: dict[str, Any], *, may_wait: bool) -> None:
-        """Emit ``stopped``, with the panic that the log has since the signal."""
-        usual = (0, -self._task.first_signal, 128 + self._task.first_signal)
-        is_abnormal = any(code not in usual for code in (fields["code"], *self._codes.values()))
-        if self._log and any(map(os.path.isfile, container_logs.files(self._log))):
-            fields["text"] = crash_line(self._log, self._log_size, PANIC)
+        """Emit ``stopped``, with the panic that was logged since the signal."""
+        if logs := [log for log in self._log_sizes if any(map(os.path.isfile, container_logs.files(log)))]:
+            fields["text"] = max(panic_line(log, self._log_sizes[log]) for log in logs)
+            is_abnormal = not self._usual_codes.issuperset(self._codes.values())
             if may_wait and is_abnormal and not fields["text"] and not fields["forced"]:
                 self._loop.after(_LOG_DELAY_S, partial(self._report, fields, may_wait=False))
                 return
+        if self._stderr is not None:
+            os.close(self._stderr)
         self._emit("stopped", node=self._node.name, **fields)
         if fields["code"] is None:
             self._on_unknown_code()
+
+
+def _is_sidecar(node: Node, pid: int) -> bool:
+    return isinstance(node.location, NodeLocation) and node.location.is_sidecar(pid, node.spec.container)
+
+
+def _open_stderr(pid: int, log: str | None) -> int | None:
+    """Open a process's standard error, if that is a file other than ``log``."""
+    path = f"/proc/{pid}/fd/2"
+    with contextlib.suppress(OSError):
+        if os.readlink(path) != log and os.path.isfile(path):
+            return os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    return None

@@ -36,7 +36,6 @@ from faults.agent.node_state import (
     DOWN,
     PAUSED,
     RUNNING,
-    STOP_S,
     DesiredState,
     Emit,
     Location,
@@ -344,6 +343,11 @@ class Nodes:
                 code = process_info.exit_code(node.pid, node.pidfd)
             node.on_stop_exit(node.pid, code)
 
+    def resume_stop(self, name: str, pid: int) -> bool:
+        """Continue a graceful stop after the runner's part; return whether process ``pid`` still runs."""
+        task = self.all[name].task
+        return isinstance(task, TerminateTask) and task.delivery is not None and task.delivery.resume(pid)
+
     def _ask_for_stop_code(self, node: Node) -> None:
         """Report the exit code that the node's supervisor has recorded, unless it has restarted the node."""
 
@@ -479,6 +483,8 @@ class Nodes:
         if node.desired.status != DOWN:
             self._bring_up(node, "heal")
         else:
+            if node.spec.supervised and node.spec.replaceable:
+                self._emit("hold_due", node=node.name)
             # The node's stop command, if it has one, keeps a supervisor from restarting it.
             emit_problem = partial(self._emit, "problem", node=node.name, command="stop")
             run_stop_command(self._loop, node, lambda text: emit_problem(text=text))
@@ -534,10 +540,9 @@ class Nodes:
         ``done`` receives the seconds from ``since`` to completion.
         """
         if node.desired.status == DOWN:
-            repeat = self._down_task(node, since)
             # This is no stop of the node, but of an instance that should not have started.
-            repeat.is_unannounced, repeat.force_at = False, min(repeat.force_at, now() + STOP_S)
-            task: Task = repeat
+            on_down = partial(self._on_down, node, node.desired.wipe)
+            task: Task = _stop_task(node, since, on_down, signal.SIGKILL)
         else:
             task = self._pause_task(node, since)
         original_done = task.done

@@ -8,7 +8,8 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol
 
 from faults.agent.processes.members import Member
 
@@ -60,6 +61,19 @@ class Task:
             os.kill(member.pid, signum)
 
 
+class Delivery(Protocol):
+    """The rules of a graceful stop, which does not signal every process at once."""
+
+    is_pending: bool
+    """Whether the platform's stop command still runs."""
+
+    def signals(self, members: Sequence[Member]) -> Mapping[int, int]:
+        """Return PID → the signal that is due."""
+
+    def resume(self, pid: int) -> bool:
+        """Continue after the runner's part of the stop."""
+
+
 class TerminateTask(Task):
     """Terminates every process of a node."""
 
@@ -76,7 +90,7 @@ class TerminateTask(Task):
         Processes that started after ``latest``, in ticks since boot, are spared.
         """
         super().__init__(since, done)
-        self.number = self.first_signal = number
+        self.number = number
         self.force_at = force_at
         self.latest = latest
         self.killed: set[int] = set()
@@ -85,6 +99,7 @@ class TerminateTask(Task):
         """Whether a later fault or the agent's exit asked for SIGKILL, rather than the timeout."""
         self.is_unannounced = False
         """Whether its next step begins a ``GracefulStop``."""
+        self.delivery: Delivery | None = None
         self._signalled: set[int] = set()
 
     def _work(self, members: Sequence[Member], now: float) -> bool:
@@ -93,16 +108,18 @@ class TerminateTask(Task):
         if latest_start is not None:
             # Spare newer processes: they come from an external restart of the node.
             members = [process for process in members if process.started <= latest_start]
+        due = self.delivery.signals(members) if self.delivery else {one.pid: first_signal for one in members}
         for member in members:
             if first_signal == signal.SIGKILL or now >= self.force_at:
                 self.killed.add(member.pid)
                 self._signal(member, signal.SIGKILL)
             elif member.pid not in self._signalled:
-                self._signalled.add(member.pid)
-                self._signal(member, first_signal)
+                if member.pid in due:
+                    self._signalled.add(member.pid)
+                    self._signal(member, due[member.pid])
                 if member.stopped:
                     self._signal(member, signal.SIGCONT)  # a stopped process cannot handle the signal
-        return bool(members)
+        return bool(members or (self.delivery and self.delivery.is_pending))
 
 
 class PauseTask(Task):

@@ -43,12 +43,23 @@ class Stop:
     is_final: bool = False
     """Whether it followed the final heal, so that its version would be stopped at least once."""
     process_started: float = -inf
+    signal_numbers: Sequence[int] = ()
+    limit_s: float = 0.0
+    """The longest that it can take, with the platform's hooks."""
+    is_strict: bool = False
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Stop:
         """Read a ``stopping`` event."""
         return cls(
-            event["node"], float(event["t"]), event["signal"], event["timeout_s"], event.get("clean_codes")
+            event["node"],
+            float(event["t"]),
+            event["signal"],
+            event["timeout_s"],
+            event.get("clean_codes"),
+            signal_numbers=event.get("signal_numbers", [GRACEFUL.get(event["signal"], 0)]),
+            limit_s=event.get("limit_s", event["timeout_s"]),
+            is_strict=event.get("strict", False),
         )
 
     def finish(self, event: Mapping[str, Any]) -> None:
@@ -59,20 +70,32 @@ class Stop:
         self.text = event.get("text")
 
     @property
+    def _usual_codes(self) -> tuple[int, ...]:
+        return 0, *(128 + number for number in self.signal_numbers)
+
+    @property
+    def unusual_exit(self) -> tuple[str, int] | None:
+        """A process whose exit code neither the signal nor ``clean_codes`` explains, as in ``failure``."""
+        explained = (None, _KILLED, *self._usual_codes, *(self.clean_codes or ()))
+        exits: Sequence[Sequence[Any]] = (("", self.code), *self.others)
+        return next(((name, code) for name, code in exits if _shell_code(code) not in explained), None)
+
+    @property
     def failure(self) -> tuple[str, int | None] | None:
         """The process that crashed, as its name ("" for the node's program) and its exit code."""
         for program, code in (("", self.code), *self.others):
             status = _shell_code(code)
             # The kernel kills the rest of a container when its first process exits.
             was_killed = status in (None, _KILLED) and (self.forced or program)
-            if was_killed or status in (0, 128 + GRACEFUL.get(self.signal, 0)):
+            if was_killed or status in self._usual_codes:
                 continue
             is_fatal = status in (_KILLED, _RUST_PANIC) or (status or 0) - 128 in _FATAL
             if self.text or (is_fatal and status not in (self.clean_codes or ())):
                 return program, code
         if "panicked at" in (self.text or ""):  # in Rust, only a panic of the main thread sets the exit code
             return "", self.code
-        is_listed = self.clean_codes is None or _shell_code(self.code) in (None, *self.clean_codes)
+        clean_codes = self.clean_codes or (self._usual_codes if self.is_strict else None)
+        is_listed = clean_codes is None or _shell_code(self.code) in (None, *clean_codes)
         return None if is_listed or self.forced else ("", self.code)
 
     @property
@@ -88,11 +111,11 @@ class Stop:
             return "interrupted"
         if self.clean_codes is not None:
             return "unknown" if self.code is None else "clean"
-        return "unknown" if self.code == _GO_PANIC and self.text is None else "clean"
+        return "unknown" if self.code == _GO_PANIC else "clean"  # the panic may be in another file
 
     def forced_text(self, zero: float) -> str:
         """Describe a forced stop. ``zero`` is the start of the timeline."""
         return (
-            f"{self.node} was still running {self.end - self.began:.1f} s after SIG{self.signal.upper()}, "
-            f"so Seatrial sent SIGKILL at {self.end - zero:.1f} s"
+            f"{self.node} was still running {self.end - self.began:.1f} s after its stop began, "
+            f"and got SIGKILL at {self.end - zero:.1f} s"
         )

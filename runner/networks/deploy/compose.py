@@ -262,6 +262,14 @@ class ComposeBackend(Backend):
         """Start a node's container with Compose."""
         self._project.start(self._nodes[node].name, meanwhile)
 
+    def has_stop_hooks(self, node: str) -> bool:
+        """Return whether the node's service has ``pre_stop`` hooks."""
+        return bool(self._model["services"][self._nodes[node].labels[SERVICE]].get("pre_stop"))
+
+    def run_stop_hooks(self, node: str, meanwhile: Meanwhile) -> None:
+        """Run a node's ``pre_stop`` hooks. Raises NetworkError."""
+        self._project.run_stop_hooks_of(self._nodes[node].name, meanwhile)
+
     def expect_exit(self, sidecar: Container) -> None:
         """Note that a sidecar's next exit is no failure."""
         self._project.exits.expect_exit(sidecar)

@@ -1,10 +1,11 @@
-"""The Docker driver for a Compose deployment: it lets Compose perform the starts that the agent asks for."""
+"""The Docker driver for a Compose deployment: it performs the starts and hooks that the agent asks for."""
 
 from __future__ import annotations
 
 import threading
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
@@ -13,7 +14,7 @@ from faults.fault import NodeInfo
 from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.base import Meanwhile, NetworkError
 from runner.networks.deploy import ledger
-from runner.networks.deploy.compose_exits import start_of
+from runner.networks.deploy.compose_exits import start_of, stop_of
 from runner.networks.description import Network
 from runner.networks.docker.driver import DockerDriver
 from runner.networks.docker.engine import COMMAND_TIMEOUT_S, Container
@@ -32,6 +33,12 @@ class Starter(Protocol):
 
     def needs_every_start(self, node: str) -> bool:
         """Return whether Compose must also perform the node's starts after the first."""
+
+    def has_stop_hooks(self, node: str) -> bool:
+        """Return whether the node's service has ``pre_stop`` hooks."""
+
+    def run_stop_hooks(self, node: str, meanwhile: Meanwhile) -> None:
+        """Run a node's ``pre_stop`` hooks. Raises NetworkError."""
 
     def expect_exit(self, sidecar: Container) -> None:
         """Note that a sidecar's next exit is no failure."""
@@ -75,7 +82,11 @@ class ComposeDriver(DockerDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for its agent, including which of its starts the runner performs."""
         starts = "all" if self._starter.needs_every_start(node.name) else "first"
-        return {**super()._described(node), "runner_starts": starts}
+        return {
+            **super()._described(node),
+            "runner_starts": starts,
+            "runner_stops": self._starter.has_stop_hooks(node.name),
+        }
 
     def _on_sidecar_stop(self, sidecar: Container) -> None:
         self._starter.expect_exit(sidecar)
@@ -91,6 +102,10 @@ class ComposeDriver(DockerDriver):
         self, forward: Callable[[Mapping[str, Any]], None], event: Mapping[str, Any]
     ) -> None:
         """Forward an agent's event, or begin a start. This runs in a link's thread, which must not block."""
+        if event["event"] == "stop_due":
+            threading.Thread(
+                target=self._run_stop_hooks, args=(event["node"], event["pid"]), daemon=True
+            ).start()
         if event["event"] != "start_due":
             forward(event)
             return
@@ -100,6 +115,21 @@ class ComposeDriver(DockerDriver):
                 threading.Thread(
                     target=self._serve_start_request, args=(event["node"],), name="start"
                 ).start()
+
+    def _run_stop_hooks(self, node: str, pid: int) -> None:
+        """Run a node's hooks, and hand its stop back. A hook that ended with the node has not failed."""
+        failure = ""
+        try:
+            self._starter.run_stop_hooks(node, self._raise_if_closing)
+        except (NetworkError, OSError) as error:
+            failure = str(error)
+        with suppress(LinkError):  # the stop then ends at its timeout
+            if (
+                self.link.request("resume_stop", node=node, pid=pid)["running"]
+                and failure
+                and not self._is_closing
+            ):
+                self._starter.ledger.failed(stop_of(self._containers[node]), code=None, text=failure)
 
     def _serve_start_request(self, node: str) -> None:
         """Start a node for the agent, and emit ``driver_error`` if that fails."""

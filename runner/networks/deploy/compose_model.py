@@ -249,6 +249,16 @@ def own_service(model: Model, key: str, container: str) -> str:
     return key if replicas(model["services"][key]) == 1 else container
 
 
+def exec_arguments(hook: Mapping[str, Any], container: str) -> list[str]:
+    """Return the arguments of ``docker exec`` for a hook. The model has each dollar sign doubled."""
+    options = [
+        f"--env={key}={value}" for key, value in (hook.get("environment") or {}).items() if value is not None
+    ]
+    flags = {"user": "user", "working_dir": "workdir", "privileged": "privileged"}
+    options += [f"--{flag}={hook[key]}" for key, flag in flags.items() if hook.get(key)]
+    return [argument.replace("$$", "$") for argument in (*options, container, *hook["command"])]
+
+
 def is_first_replica(model: Model, key: str, container: str) -> bool:
     """Return whether this is the first container of the service ``key``, which ``service:KEY`` refers to."""
     return replicas(model["services"][key]) == 1 or container.endswith("-1")

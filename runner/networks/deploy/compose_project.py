@@ -185,6 +185,13 @@ class ComposeProject:
         except NetworkError as error:
             self._record_stop_failure(with_hooks, error, output)
 
+    def run_stop_hooks_of(self, name: str, meanwhile: Meanwhile) -> None:
+        """Run one container's ``pre_stop`` hooks; Compose stops only whole services. Raises NetworkError."""
+        for hook in self._model["services"][self._original_service(name)]["pre_stop"]:
+            argv = self._engine.command("exec", *compose_model.exec_arguments(hook, name))
+            result = self._backend.tool(argv, meanwhile=meanwhile, mask=self._backend.masked)
+            result.checked("its pre_stop hook")
+
     def _record_stop_failure(self, with_hooks: Sequence[Container], error: NetworkError, output: str) -> None:
         """Record that Compose, which printed ``output``, failed to stop the containers ``with_hooks``."""
         running_ids = {container.id for container in self.containers() if container.state == "running"}

@@ -9,13 +9,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from faults.agent.discovery.container_engines import lifecycle_commands
+from faults.agent.discovery.container_engines import lifecycle_commands, stop_command
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents import state_directories
 from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.agents.transports import AgentWay, local_transport
-from runner.networks.base import Missing, NetworkError
+from runner.networks.base import Missing, NetworkError, group_of
 from runner.networks.capability import Capability
 from runner.networks.container_exits import ExitAudit
 from runner.networks.description import Network
@@ -179,14 +179,18 @@ class DockerDriver(FoundDriver):
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
         return {"container": self._containers[node.name].id}
 
-    def _platform_stop_s(self, node: NodeInfo) -> float | None:
-        return self._containers[node.name].stop_s
-
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for its agent, with the commands that stop, restart and inspect its container."""
-        name = self._containers[node.name].name
-        commands = lifecycle_commands(self._agent_docker_command, name)
-        return {**super()._described(node), "find": dict(self._find(node)), **commands}
+        container, client = self._containers[node.name], self._agent_docker_command
+        group = group_of(self.network, node.name)
+        return {
+            **super()._described(node),
+            "find": dict(self._find(node)),
+            **lifecycle_commands(client, container.name),
+            "stop": stop_command(client, container.name, group.stop_s()),
+            "platform_stop_s": container.stop_s,
+            "platform_stop_signal": container.stop_signal,
+        }
 
     # -- container replacement
 

@@ -64,6 +64,7 @@ class Container:
     """Whether it runs, and its last health check has not passed, but Docker has not given up yet."""
     stop_s: float | None = None
     """Its stop timeout, if it sets one; negative for no limit."""
+    stop_signal: str = ""
 
 
 class DockerEngine:
@@ -176,6 +177,7 @@ def _parse_container(inspected: Mapping[str, Any]) -> Container:
         image_id=inspected.get("Image", ""),
         started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
         stop_s=inspected["Config"].get("StopTimeout"),
+        stop_signal=str(inspected["Config"].get("StopSignal") or ""),
         restarts=inspected.get("RestartCount", 0),
         is_unhealthy=health.get("Status") == "unhealthy",
         is_health_pending=health.get("Status") == "starting" or is_starting_to_fail,

@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import hashlib
 import os
+import socket
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -167,6 +168,10 @@ class AgentPods:
         stderr_fd = os.open(self._stderr_file, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)
         return ExecStream(sock, stderr_fd).pipe
 
+    def execute(self, host: str, argv: Sequence[str]) -> socket.socket:
+        """Start a command in the container of a host's agent. Raises NetworkError."""
+        return self._cluster.execute(self.namespace, self._pods[host], argv)
+
     def heal(self, host: str) -> state_directories.HealResult:
         """Apply a host's undo records unless its daemon is alive. Raises NetworkError."""
         return state_directories.parse_heal_result(self._exec(host, deployment.heal(self._state)))
@@ -306,9 +311,7 @@ class AgentPods:
     def _exec(self, host: str, argv: Sequence[str], data: bytes = b"") -> bytes:
         """Run a command in the agent's container and return its stdout. Raises NetworkError."""
         try:
-            return exchange(
-                self._cluster.execute(self.namespace, self._pods[host], argv), data, within_s=EXEC_TIMEOUT_S
-            )
+            return exchange(self.execute(host, argv), data, within_s=EXEC_TIMEOUT_S)
         except ValueError as error:
             raise NetworkError(f"a command failed in the agent's container on {host}: {error}") from None
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import threading
 import time
@@ -24,9 +25,9 @@ from runner.networks.capability import Capability
 from runner.networks.container_exits import ExitAudit
 from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver
-from runner.networks.kubernetes import discovery, doctor_checks, healing, node_container, rbac
+from runner.networks.kubernetes import discovery, doctor_checks, healing, node_container, pre_stop, rbac
 from runner.networks.kubernetes.agent_pods import AgentPods, agent_namespace, image_of, state_of
-from runner.networks.kubernetes.api_client import EVENTS, Cluster
+from runner.networks.kubernetes.api_client import EVENTS, PODS, Cluster
 from runner.networks.kubernetes.chaos_mesh import ChaosMesh, MeshFleet
 from runner.networks.kubernetes.formatting import join_names
 from runner.networks.kubernetes.namespace_lock import NAME, NamespaceLock
@@ -85,6 +86,8 @@ class KubernetesDriver(FoundDriver):
         self._mesh: ChaosMesh | None = None
         self._unreported_pods: dict[str, Pod] = {}
         """Pod replacements to report once the connection to their host is restored."""
+        self._awaited: set[str] = set()
+        self._deleted_in_stop: set[str] = set()
 
     @staticmethod
     def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
@@ -279,9 +282,6 @@ class KubernetesDriver(FoundDriver):
             return {"pod": pod.host_uid}
         return {"container": pod.containers[container]} if container in pod.containers else {}
 
-    def _platform_stop_s(self, node: NodeInfo) -> float:
-        return max(self._pods[node.name].grace_s, MIN_GRACE_S)
-
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for its agent, as one that the cluster restarts (``supervised``).
 
@@ -293,8 +293,50 @@ class KubernetesDriver(FoundDriver):
             **super()._described(node),
             **address_field,
             "supervised": True,
+            "runner_stops": True,
+            "platform_stop_s": max(pod.grace_s, MIN_GRACE_S),
             "container": self._containers[node.name],
         }
+
+    # -- graceful stops
+
+    def _begin_stop(self, event: Event) -> None:
+        threading.Thread(target=self._stop, args=(event,), daemon=True).start()
+
+    def _stop(self, event: Event) -> None:
+        """Delete a pod that is to be replaced anyway. Otherwise run its hook, and let the agent signal it."""
+        name = event["node"]
+        pod, group = self._pod_of(name), group_of(self.network, name)
+        timeout_s = group.stop_s() or max(pod.grace_s, MIN_GRACE_S)
+        try:
+            if event["is_restart"] and self.network.place.get("restart") == "pod" and not group.stop_signal:
+                self._deleted_in_stop.add(name)
+                self._cluster.delete(PODS, pod.name, self._namespace, gracePeriodSeconds=math.ceil(timeout_s))
+                return
+            self._run_pre_stop(name, pod, timeout_s)
+        except NetworkError as error:
+            self._deleted_in_stop.discard(name)
+            self._report_failure(name, "stop", f"{name} was stopped without its preStop hook: {error}")
+        with contextlib.suppress(LinkError):  # the stop then ends at its timeout
+            self.link.request("resume_stop", node=name, pid=event["pid"])
+
+    def _run_pre_stop(self, name: str, pod: Pod, within_s: float) -> None:
+        for container in pod.with_pre_stop:
+            if self._containers[name] in (None, container["name"]) and (agents := self._agents):
+                pre_stop.run_hook(
+                    dict(container),
+                    next(iter(pod.addresses), ""),
+                    in_container=partial(
+                        self._cluster.execute, self._namespace, pod.name, container=container["name"]
+                    ),
+                    on_host=partial(agents.execute, pod.host),
+                    within_s=within_s,
+                )
+
+    def _report_failure(self, name: str, command: str, text: str) -> None:
+        self._on_event(
+            {"event": "problem", "at": time.monotonic(), "text": text, "node": name, "command": command}
+        )
 
     # -- pod replacement
 
@@ -304,13 +346,17 @@ class KubernetesDriver(FoundDriver):
         Each reaction makes blocking requests, so it gets its own thread: the calling thread reads an agent's
         connection and must not block.
         """
-        # The agent waits for the cluster to restart a node.
-        if event["event"] == "awaited" and event["why"] != "probe":
+        if event["event"] == "stop_due":
+            self._begin_stop(event)
+        elif event["event"] in ("started", "moved"):
+            self._deleted_in_stop.discard(event["node"])
+        elif (
+            event["event"] == "awaited"
+            and event["why"] != "probe"
+            and event["node"] not in self._deleted_in_stop
+        ):
             replaces_pod = event["why"] == "restart" and self.network.place.get("restart") == "pod"
-            # With 'restart: pod', a ``restart`` fault replaces the whole pod. Otherwise the kubelet restarts
-            # the container, and the pod is replaced only to skip a CrashLoopBackOff.
-            restart_node = self._replace_restarted_pod if replaces_pod else self._skip_restart_backoff
-            threading.Thread(target=restart_node, args=(event["node"],), daemon=True).start()
+            self._begin_restart(event["node"], replaces_pod=replaces_pod)
         # A host has reconnected (``back`` is the time of that). Retry the pod changes that could not be
         # delivered to an agent.
         elif event["event"] == "link" and event["back"] is not None:
@@ -318,6 +364,26 @@ class KubernetesDriver(FoundDriver):
             for node_name, pod in undelivered_pods.items():
                 threading.Thread(target=self._pod_changed, args=(node_name, pod), daemon=True).start()
         self._on_event(event)
+        is_start_due = "deployment" in self.network.place or event.get("node") in self._awaited
+        if event["event"] == "moved" and event["pids"] and is_start_due:
+            self._report_start(event["node"], pid=event["pids"][0], at=event["at"])
+        if event["event"] == "awaited":
+            self._awaited.add(event["node"])
+        elif event["event"] in ("started", "moved", "down"):
+            self._awaited.discard(event["node"])
+
+    def _report_start(self, node: str, pid: int | None, at: float) -> None:
+        """Emit a ``started`` event for a start that no agent saw, as on a node's new host."""
+        started = {"event": "started", "node": node, "pid": pid, "why": "supervisor", "at": at}
+        version = self._version_of(node)
+        self._on_event({**started, "version": version} if version else started)
+
+    def _version_of(self, node: str) -> str | None:
+        return None
+
+    def _begin_restart(self, name: str, *, replaces_pod: bool) -> None:
+        restart_node = self._replace_restarted_pod if replaces_pod else self._skip_restart_backoff
+        threading.Thread(target=restart_node, args=(name,), daemon=True).start()
 
     def _replace_restarted_pod(self, name: str) -> None:
         """Replace a pod whose processes the ``restart`` fault has terminated."""
@@ -325,9 +391,7 @@ class KubernetesDriver(FoundDriver):
             try:
                 self._cluster.renew(watcher.pod_of(name).name, self._namespace)
             except NetworkError as error:
-                text = f"the pod of {name} was not replaced: {error}"
-                fields = {"text": text, "node": name, "command": "start"}
-                self._on_event({"event": "problem", "at": time.monotonic(), **fields})
+                self._report_failure(name, "start", f"the pod of {name} was not replaced: {error}")
 
     def _skip_restart_backoff(self, name: str) -> None:
         """Delete the pod of a node that a fault kept down, so that it need not wait out CrashLoopBackOff.
@@ -354,7 +418,7 @@ class KubernetesDriver(FoundDriver):
                 selector = self._find_in(name, pod) if pod else None
                 logs = {name: str(self._log_in(name, pod))} if pod else {}
                 self.link.request("refind", nodes={name: selector or None}, logs=logs)
-            else:
+            elif name not in self._awaited or (pod.containers and self._find_in(name, pod)):
                 self._move(name, pod)
         except (NetworkError, LinkError, OSError) as error:
             # If the host is disconnected (``away``), report the change once it reconnects.

@@ -73,6 +73,8 @@ class Pod:
     """Its ``terminationGracePeriodSeconds``."""
     probes: Mapping[tuple[str, str], Probe] = field(default_factory=dict)
     """(Container name, ``liveness`` or ``startup``) → that probe."""
+    with_pre_stop: tuple[Mapping[str, Any], ...] = ()
+    """The specifications of the containers that have a ``preStop`` hook."""
 
     @property
     def workload_kind(self) -> str:
@@ -149,6 +151,9 @@ def read(item: Mapping[str, Any]) -> Pod:
             for kind in ("liveness", "startup")
             if (probe := container.get(f"{kind}Probe"))
         },
+        with_pre_stop=tuple(
+            one for one in spec.get("containers", ()) if (one.get("lifecycle") or {}).get("preStop")
+        ),
         oom_killed=frozenset(
             container["name"] for container in statuses if _last_exit(container).get("reason") == "OOMKilled"
         ),

@@ -54,6 +54,8 @@ _EVENTS = Permission(
     EVENTS, ("list",), "recognize restarts by liveness probes, and explain a failed deployment"
 )
 """Optional in an existing network's namespace: without it, the cause of such a restart may be unknown."""
+_HOOKS = Permission(Kind("pods/exec"), ("create", "get"), "run preStop hooks in graceful stops")
+"""Optional in an existing network's namespace: without it, a stop that needs a hook is inconclusive."""
 FOR_AGENTS = (
     Permission(JOBS, ("create", "delete"), "deploy an agent to each host for the duration of a run"),
     Permission(PODS, ("list",), "check that the agent pods are running"),
@@ -294,6 +296,7 @@ def manifests(
             *by_namespace.get(namespace, ()),
             *_network_permissions(mechanism),
             _EVENTS,
+            _HOOKS,
         )
     objects: list[dict[str, Any]] = [
         _object("v1", "Namespace", agents, labels={"pod-security.kubernetes.io/enforce": "privileged"}),

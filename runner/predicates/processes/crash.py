@@ -32,6 +32,7 @@ class NoCrash(NodePredicate, name="no_crash"):
 
     This includes a program under a wrapper script, but not the script's short-lived helpers. A graceful stop
     is a crash if it ends in a fatal signal, a panic, or a code that the group's ``stop.clean_codes`` omits.
+    In format 2, those codes default to 0 and the code of the stop signal.
     """
 
     detects_defect = "crash"
@@ -83,6 +84,12 @@ class NoCrash(NodePredicate, name="no_crash"):
             f"{stop.node} logged a panic in a stop that then ended normally: {stop.text}"
             for stop in _stops(view)
             if stop.node in nodes and stop.text and stop.outcome == "clean"
+        ][:1]
+        caveats += [
+            f"{unusual[0] or 'the program'} of {stop.node} ended a stop with exit code {unusual[1]}: "
+            "check its log, and set 'stop.clean_codes'"
+            for stop in _stops(view)
+            if stop.node in nodes and stop.outcome == "clean" and (unusual := stop.unusual_exit)
         ][:1]
         caveats += dict.fromkeys(
             f"a fault made the {restart.probe} of {restart.node} fail, which restarted it: that is no crash"

@@ -40,13 +40,19 @@ class FinalStopEvent(Stamped):
 
 
 class StoppingEvent(FromHost):
-    """A fault sent a signal other than SIGKILL to a node. SIGKILL follows after ``timeout_s``."""
+    """A fault began to stop a node with a signal other than SIGKILL. That follows after ``timeout_s``."""
 
     event: NotRequired[Literal["stopping"]]
     node: str
     signal: str
     timeout_s: float
     clean_codes: NotRequired[Sequence[int]]
+    signal_numbers: NotRequired[Sequence[int]]
+    """The signal that the node gets for the fault's ``signal``; several if its platform does not say."""
+    limit_s: NotRequired[float]
+    """When the agent sends SIGKILL, if the platform has not."""
+    strict: NotRequired[bool]
+    """Without ``clean_codes``, only 0 and the signal's code are clean."""
 
 
 class StoppedEvent(FromHost):

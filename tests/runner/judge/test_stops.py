@@ -46,7 +46,13 @@ def result(journal, expectation):
 
 ONLY_0 = {"stopping": {"clean_codes": [0]}}
 ENDINGS = [
-    *(({"code": code, "text": ""}, "clean") for code in (0, 1, 2, 130, 143, 255, -15, None)),
+    *(({"code": code, "text": ""}, "clean") for code in (0, 1, 130, 143, 255, -15, None)),
+    ({"code": 2, "text": ""}, "unknown"),
+    *(({"code": code, "stopping": {"strict": True}}, "clean") for code in (0, 143, -15)),
+    *(({"code": code, "stopping": {"strict": True}}, "crashed") for code in (1, 2, 130, -13)),
+    ({"code": 1, "stopping": {"strict": True, "clean_codes": [0, 1]}}, "clean"),
+    ({"code": -2, "stopping": {"strict": True, "signal_numbers": [2]}}, "clean"),
+    ({"code": -9, "forced": True, "stopping": {"strict": True}}, "forced"),
     *(({"code": code}, "crashed") for code in (-11, 139, -6, 134, 101, -9, 137)),
     ({"code": 2, "text": PANIC}, "crashed"),
     ({"code": 2, "text": PANIC, "stopping": {"clean_codes": [2]}}, "crashed"),
@@ -83,6 +89,12 @@ def test_the_supervisors_exit_code_replaces_an_unknown_one(at, code, verdict):
     assert (
         result(restarted(code=None, **ONLY_0).add("stop_code", at, node="n2", code=code), NO_CRASH) == verdict
     )
+
+
+@pytest.mark.parametrize("ending", [{"code": 1}, {"code": -13}, {"others": [["worker", 1]]}], ids=str)
+def test_an_unusual_exit_code_is_never_silently_clean(ending):
+    usual, unusual = (judged(restarted(**one)).expectations[0].caveats for one in ({}, ending))
+    assert len(unusual) == len(usual) + 1
 
 
 def test_a_signal_that_is_meant_to_crash_the_node_is_no_graceful_stop():

@@ -24,18 +24,44 @@ PANIC = re.compile(
 """The reports that an orderly shutdown never prints, unlike an error that ends it."""
 _TAIL_BYTES = 1 << 18
 """Leaves room for the stack traces that follow a panic."""
+_DUMP_BYTES = 1 << 24
+"""The longest dump of Go's stacks before which a panic is found."""
 _MAX_CHARS = 300
 
 
-def crash_line(path: str, start: int = 0, pattern: re.Pattern[str] = FATAL) -> str:
+def crash_line(path: str, start: int = 0) -> str:
     """Return the last fatal line after byte ``start`` of a log, or "" if there is none."""
+    return _search(_since(path, start, _TAIL_BYTES).split(b"\n"), FATAL)
+
+
+def panic_line(path: str, start: int) -> str:
+    """Return the last panic after byte ``start`` of a log, or "" if there is none."""
+    data = _since(path, start, _DUMP_BYTES)
+    return _search(data[-_TAIL_BYTES:].split(b"\n"), PANIC) or _search(
+        [
+            _line_at(data, at)
+            for word in (b"panic:", b"panicked at", b"fatal error:")
+            if (at := data.rfind(word)) >= 0
+        ],
+        PANIC,
+    )
+
+
+def _line_at(data: bytes, at: int) -> bytes:
+    start = data.rfind(b"\n", 0, at) + 1
+    return data[start : start + _TAIL_BYTES].partition(b"\n")[0]
+
+
+def _since(path: str, start: int, most_bytes: int) -> bytes:
     size = container_logs.size(path)
     # If ``start`` lies outside the log, as after a truncation, the whole log counts as new.
     new_bytes = size - start if 0 <= start <= size else size
-    data = _log_tail(path, min(_TAIL_BYTES, new_bytes))
-    entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in data.split(b"\n"))
-    lines = [entry.decode(errors="replace") for entry in entries]
-    return excerpt(_last_fatal(lines, pattern), _MAX_CHARS)
+    return _log_tail(path, min(most_bytes, new_bytes))
+
+
+def _search(raw_lines: Sequence[bytes], pattern: re.Pattern[str]) -> str:
+    entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in raw_lines)
+    return excerpt(_last_fatal([entry.decode(errors="replace") for entry in entries], pattern), _MAX_CHARS)
 
 
 def _log_tail(path: str, size: int) -> bytes:

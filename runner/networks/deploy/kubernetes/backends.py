@@ -160,7 +160,7 @@ class NamespaceBackend(Backend):
         return code, stdout, err.removesuffix(f"command terminated with exit code {code}\n")
 
     def replace(self, node: str, *, image: str | None, wipe: bool) -> Replacement:
-        """Change the pod's image in place, or delete the pod and its claims for a wipe."""
+        """Replace the node's pod, and for a wipe its claims. Format 1 upgrades a pod in place."""
         return self._driver.replace(node, image, wipe=wipe)
 
     def cancel_replacements(self) -> None:

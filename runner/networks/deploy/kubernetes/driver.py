@@ -3,16 +3,19 @@
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents.link import Event, LinkError
-from runner.networks.base import NetworkError, group_of
+from runner.networks.base import NetworkError, group_of, nothing
 from runner.networks.deploy.backend import Replacement
 from runner.networks.deploy.kubernetes import rollout, storage, workloads
 from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
@@ -23,6 +26,7 @@ from runner.networks.description import Network
 from runner.networks.kubernetes import pods
 from runner.networks.kubernetes.api_client import CLAIMS, PODS, Json, Kind
 from runner.networks.kubernetes.driver import KubernetesDriver
+from runner.networks.kubernetes.pod_status import Obstacle, obstacle
 
 FLUSH_WITHIN_S = 10.0
 
@@ -52,6 +56,10 @@ class DeployedPods(KubernetesDriver):
         self._not_started = {name for group in network.groups if group.waits for name in group.members}
         self._replacing: set[str] = set()
         """Nodes whose agent awaits a replacement's result, and which must not change hosts before that."""
+        self._held: set[str] = set()
+        """The nodes that a fault keeps down by an invalid image name."""
+        self._failing_init: dict[str, Obstacle] = {}
+        self._in_order: defaultdict[str, ThreadPoolExecutor] = defaultdict(partial(ThreadPoolExecutor, 1))
         self._pod_change_lock = threading.Lock()
         self._container_watch: ContainerWatch | None = None
 
@@ -79,14 +87,22 @@ class DeployedPods(KubernetesDriver):
     def close(self) -> list[str]:
         """Remember the final pods, whose logs are collected next, and disconnect."""
         self._pods = {node: self._pod_of(node) for node in self._pods}
-        return super().close()
+        leftovers = super().close()
+        for worker in self._in_order.values():
+            worker.shutdown()
+        for node in sorted(self._held):
+            with suppress(NetworkError):
+                self._apply_image(node, self._current_pod(node))
+        return leftovers
 
     def replace(self, node: str, image: str | None, *, wipe: bool) -> Replacement:
         """Start a node with an image (None: its initial one), and wait for that. Raises NetworkError.
 
         The pod's output is saved to the node's log first. ``wipe`` also deletes the pod and its data, and the
-        result then says whether all data is gone.
+        result then says whether all data is gone. From format 2 on, an upgrade deletes the pod too.
         """
+        self._in_order[node].submit(self._held.discard, node).result()
+        is_upgrade = node not in self._not_started
         namespace, result = self.installation.namespace, Replacement()
         self._images[node] = image
         self._not_started.discard(node)
@@ -94,12 +110,16 @@ class DeployedPods(KubernetesDriver):
         if pod is None:
             raise NetworkError("its pod no longer exists")
         namespace.save_logs(pod, self.installation.logs / f"{node}.log")
+        before = pods.read(pod)
         if wipe:
             result = self._wipe(node, pod)
+        elif is_upgrade and self.network.format > 1:
+            self._recreate(pod)
         # Compare digests: switching to another tag of the running image would restart the node a second time.
-        elif not self._has_started_image(node, pod):
+        elif before.is_held or not self._has_started_image(node, pod):
             self._apply_image(node, pod)
-        namespace.wait(lambda: self._pending_start(node), self._raise_if_ending)
+        stopped_id = before.containers.get(self._containers[node] or "") if before.is_held else None
+        namespace.wait(lambda: self._pending_start(node, stopped_id), self._raise_if_ending)
         return result
 
     def _raise_if_ending(self) -> None:
@@ -133,12 +153,20 @@ class DeployedPods(KubernetesDriver):
         wanted_image = self._image_of(node) or current_image
         rollout.set_images(self.installation.namespace, pod, current_image, wanted_image)
 
-    def _pending_start(self, node: str) -> str:
+    def _pending_start(self, node: str, stopped_id: str | None) -> str:
         """Return why the node has not started its image yet, or an empty string once it has."""
         pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
         if pod is None or pod["metadata"]["uid"] != self._pod_of(node).uid:
             return "its pod was not recreated"
-        if self._has_started_image(node, pod):
+        if self._has_started_image(node, pod) and stopped_id not in pods.read(pod).containers.values():
+            return ""
+        if (
+            (problem := obstacle(pod))
+            and problem.final
+            and problem.crashed
+            and pod["status"]["phase"] == "Pending"
+        ):
+            self._failing_init[node] = problem  # this is the release's failure, and not the driver's
             return ""
         # A crash is for the scenario to judge, and kills look like crashes.
         cause = rollout.check(self.installation.namespace, pod, allow_crashes=True)
@@ -156,13 +184,19 @@ class DeployedPods(KubernetesDriver):
     def _wipe(self, node: str, pod: Json) -> Replacement:
         """Wipe a node's data by deleting its pod and the PersistentVolumeClaims that only it uses.
 
-        Objects that no controller recreates are created again from the manifests. The result says whether all
-        data is gone.
+        The result says whether all data is gone.
         """
-        namespace, name = self.installation.namespace, pod["metadata"]["name"]
-        manifests = {title(manifest): manifest for manifest in self.installation.objects}
-        recreatable_claims = _recreatable_claims(pod, manifests)
-        claims, result = storage.plan_wipe(pod, namespace.pods(), recreatable_claims)
+        recreatable_claims = _recreatable_claims(pod, self._manifests())
+        claims, result = storage.plan_wipe(pod, self.installation.namespace.pods(), recreatable_claims)
+        self._recreate(pod, claims)
+        return result
+
+    def _manifests(self) -> dict[str, Json]:
+        return {title(manifest): manifest for manifest in self.installation.objects}
+
+    def _recreate(self, pod: Json, claims: Sequence[str] = ()) -> None:
+        """Delete a stopped pod and these claims, and create again those that no controller will."""
+        name, manifests = pod["metadata"]["name"], self._manifests()
         old_claims = [(CLAIMS, self._cluster.get(CLAIMS, claim, self._namespace)) for claim in claims]
         for claim in claims:
             self._cluster.delete(CLAIMS, claim, self._namespace)  # first, so that no new pod can mount it
@@ -171,7 +205,6 @@ class DeployedPods(KubernetesDriver):
             self._wait_until_gone(kind, deleted)
             if title(deleted) in manifests:
                 self._cluster.create(kind, manifests[title(deleted)], self._namespace)
-        return result
 
     def _wait_until_gone(self, kind: Kind, deleted: Json) -> None:
         """Wait until a deleted object no longer exists. A new object of the same name does not count."""
@@ -182,6 +215,60 @@ class DeployedPods(KubernetesDriver):
             return f"{title(deleted)} is still terminating" if remains else ""
 
         self.installation.namespace.wait(pending, self._raise_if_ending)
+
+    # -- stopping a node, and keeping it down
+
+    def _submit(self, node: str, action: Callable[[], object]) -> None:
+        with suppress(RuntimeError):  # the run has ended
+            self._in_order[node].submit(action)
+
+    def _current_pod(self, node: str) -> Json:
+        return self._cluster.get(PODS, self._pod_of(node).name, self._namespace)
+
+    def _can_hold(self, node: str) -> bool:
+        return bool(self._containers[node]) and node not in self._replacing and node not in self._not_started
+
+    def _begin_stop(self, event: Event) -> None:
+        node, without_kubelet = event["node"], partial(super()._begin_stop, event)
+        group = group_of(self.network, node)
+        overrides_pod = group.stop_signal or (group.stop_s() or 0) > self._pod_of(node).grace_s
+        if self._can_hold(node) and not overrides_pod:
+            self._submit(node, partial(self._hold, node, otherwise=without_kubelet))
+        else:
+            without_kubelet()
+
+    def _hold(self, node: str, otherwise: Callable[[], None] = nothing) -> None:
+        if node in self._held:
+            return
+        self._held.add(node)
+        try:
+            pod = self._current_pod(node)
+            container = workloads.node_container(group_of(self.network, node), pod)
+            rollout.hold(self.installation.namespace, pod, container)
+        except NetworkError:  # an admission policy may refuse the name
+            self._held.discard(node)
+            otherwise()
+
+    def _begin_restart(self, name: str, *, replaces_pod: bool) -> None:
+        self._submit(name, partial(self._release, name, replaces_pod=replaces_pod))
+
+    def _release(self, node: str, *, replaces_pod: bool) -> None:
+        """Let a node start again. The status of a held pod does not show if the kubelet would back off."""
+        if node not in self._held:
+            super()._begin_restart(node, replaces_pod=replaces_pod)
+            return
+        self._held.discard(node)
+        try:
+            item = self._current_pod(node)
+            pod, statuses = pods.read(item), item["status"].get("containerStatuses", ())
+            would_back_off = any(status.get("restartCount") for status in statuses)
+            if replaces_pod or (would_back_off and pod.is_replaceable and not pod.keeps_data):
+                self.installation.namespace.save_logs(item, self.installation.logs / f"{node}.log")
+                self._cluster.renew(pod.name, self._namespace)
+            else:
+                self._apply_image(node, item)
+        except (NetworkError, OSError) as error:
+            self._report_failure(node, "start", f"{node} could not be restarted: {error}")
 
     # -- KubernetesDriver hooks
 
@@ -231,52 +318,45 @@ class DeployedPods(KubernetesDriver):
         """Update the driver's state from an agent's event, and pass the event on.
 
         - ``signalled``: the agent sent a signal to a container, which the container watch must know.
-        - ``replace``: the node is about to be upgraded or wiped. During a wipe, it must not change hosts.
-        - ``wiped``: the wipe has ended, so the node may change hosts again.
-        - ``moved``: the node is now on another host. If it runs there, also report that it started.
+        - ``hold_due``: the kubelet must not restart the node.
+        - ``replace``: an upgrade or a wipe begins or ends. In between, the node must not change hosts.
+        - ``awaited``: if an init container keeps failing, the node has crashed at its start.
         """
         node = event.get("node", "")
         if event["event"] == "signalled" and self._container_watch:
             self._container_watch.failures.signalled(event["pod"], event["container"], event["id"])
-        elif event["event"] == "replace":
+        elif event["event"] == "awaited" and node in self._failing_init:
+            self._report_start(node, pid=None, at=event["at"])
+            fields = {"pid": None, "code": None, "expected": False, "text": self._failing_init.pop(node).text}
+            event = {"event": "exited", "at": event["at"] + 1e-3, "node": node, **fields}
+        elif event["event"] == "hold_due" and self._can_hold(node):
+            self._submit(node, partial(self._hold, node))
+        elif event["event"] == "replace" and not event["done"]:
             self._versions[node] = event["version"]
-            if event["wipe"]:
-                self._replacing.add(node)
-        elif event["event"] == "wiped" and node in self._replacing:
+            self._replacing.add(node)
+        elif event["event"] == "replace":
             self._replacing.discard(node)
-            # Handle a move to another host, which was put off during the wipe.
+            # Handle a move to another host, which was put off during the replacement.
             threading.Thread(target=self._pod_changed, args=(node, self._pod_of(node)), daemon=True).start()
         super()._handle_event(event)
-        if event["event"] == "moved" and event["pids"]:
-            self._report_start_after_move(node, pid=event["pids"][0], at=event["at"])
 
-    def _report_start_after_move(self, node: str, pid: int, at: float) -> None:
-        """Emit a ``started`` event for a node that moved, because neither host's agent saw it start."""
-        started: dict[str, Any] = {
-            "event": "started",
-            "node": node,
-            "pid": pid,
-            "why": "supervisor",
-            "at": at,
-        }
-        if version := self._versions.get(node) or group_of(self.network, node).version:
-            started["version"] = version
-        self._on_event(started)
+    def _version_of(self, node: str) -> str | None:
+        return self._versions.get(node) or group_of(self.network, node).version
 
     def _pod_changed(self, name: str, pod: pods.Pod | None) -> None:
         """React to a change of the pod of node ``name``, and notify the agents. None means it was deleted.
 
         A new pod may be held: its image name is a placeholder, so that it cannot start with an outdated
-        image. Give such a pod the node's current image, unless the node still waits for its ``start`` step.
+        image. Give such a pod the node's current image, unless a fault or its ``start`` step holds it back.
         """
-        if pod and pod.is_held and not pod.leaving and name not in self._not_started:
+        if pod and pod.is_held and not pod.leaving and name not in self._not_started | self._held:
             try:
                 self._apply_image(name, self._cluster.get(PODS, pod.name, self._namespace))
             except NetworkError as error:
                 self._on_event({"event": "driver_error", "text": f"{name} could not be restarted: {error}"})
         with self._pod_change_lock:
             if pod is not None and pod.host != self.link.host_of(name):
-                # Hand a node over to another host only once its containers exist and its wipe has ended.
+                # Hand a node over to another host only once its containers exist and it has been replaced.
                 is_ready_to_move = bool(pod.containers) and name not in self._replacing
                 if not is_ready_to_move:
                     return

@@ -257,6 +257,12 @@ def set_images(namespace: Namespace, pod: Json, old: str = "", new: str = "") ->
     namespace.cluster.patch(PODS, pod["metadata"]["name"], {"spec": spec}, namespace.name)
 
 
+def hold(namespace: Namespace, pod: Json, container: Json) -> None:
+    """Invalidate a container's image name, so that the kubelet stops it gracefully and cannot restart it."""
+    held = {"name": container["name"], "image": container["image"].removesuffix(pods.HELD) + pods.HELD}
+    namespace.cluster.patch(PODS, pod["metadata"]["name"], {"spec": {"containers": [held]}}, namespace.name)
+
+
 def check(namespace: Namespace, pod: Json, *, allow_crashes: bool = False) -> str:
     """Describe why a pod is not running yet, or return an empty string if nothing is wrong.
 

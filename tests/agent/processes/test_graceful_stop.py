@@ -1,0 +1,64 @@
+"""Without a platform, a program gets its stop signal exactly once, whatever is around it."""
+
+from __future__ import annotations
+
+import sys
+
+import pytest
+
+from tests.agent.processes.test_life_cycle import running
+from tests.builders import signal_counter as counter
+from tests.builders.agent_client import node
+from tests.builders.agent_lab import wait_for
+from tests.builders.signal_counter import BASE, HOOK, INT, TERM
+
+pytestmark = pytest.mark.lab
+
+FORWARD = "NODE & trap 'sleep 0.3; : > a.hook; kill $!' TERM; wait"
+WRAPPERS = {
+    "no exec": ("NODE; true", TERM),
+    "tee": ("NODE 2>&1 | tee out", TERM),
+    "a program reads the log": ("NODE | cut -c 1-80 | while read line; do :; done", TERM),
+    "input from a pipe": ("sleep 1000 | NODE", TERM),
+    "loop": ("while :; do NODE; done", TERM),
+    "timeout": ("exec timeout 1000 NODE", TERM),
+    "exit trap": ("trap 'kill $!' EXIT; NODE & wait", TERM),
+    "trap that does not forward": ("trap 'exit 0' TERM; NODE & wait", TERM),
+    "trap that forwards": (FORWARD + "; wait", TERM + HOOK),
+    "trap that forwards and exits": (FORWARD, TERM + HOOK),
+    "launcher that forwards": (f'exec ./counter -c "{FORWARD}; wait"'.replace("$", r"\$"), TERM + HOOK),
+    "launcher that dies": ("exec ./counter -c 'NODE; true'", TERM),
+}
+
+
+def stop(agent, folder, *argv, **settings):
+    running(agent, node("a", *argv, cwd=str(folder), log=str(folder / "log"), **settings))
+    assert wait_for((folder / "a.ready").exists)
+    agent.change(1, {"status": {"a": {"is": "down", "signal": "term"}}})
+    agent.event("down", node="a")
+    return agent.event("stopped", node="a")
+
+
+@pytest.mark.parametrize("shell", ["sh", pytest.param("bash", marks=pytest.mark.full)])
+@pytest.mark.parametrize(("script", "received"), WRAPPERS.values(), ids=WRAPPERS)
+def test_a_wrapped_program_gets_one_signal_and_finishes(agent, tmp_path, shell, script, received):
+    counter.install(tmp_path)
+    (tmp_path / "wrapper").write_text(script.replace("NODE", "./counter script a") + "\n")
+    assert not stop(agent, tmp_path, shell, "wrapper")["forced"]
+    assert (tmp_path / "a.codes").read_text().split() == [str(BASE + received)]
+
+
+def test_a_node_can_have_its_own_stop_signal(agent, tmp_path):
+    counter.install(tmp_path)
+    assert stop(agent, tmp_path, "./counter", "script", "a", stop_signal="int")["code"] == BASE + INT
+    assert agent.event("stopping", node="a")["signal_numbers"] == [2]
+
+
+@pytest.mark.parametrize("redirection", ["", "2> own.log"])
+def test_a_panic_is_found_before_a_long_dump(agent, tmp_path, redirection):
+    dump = r"b'panic: closed\n' + b'goroutine 7 [select]:\n' * 50000"
+    wait = (
+        "import os, signal as s; s.pthread_sigmask(s.SIG_BLOCK, [15]); open('a.ready', 'w'); s.sigwait([15])"
+    )
+    script = f'exec {sys.executable} -c "{wait}; os.write(2, {dump}); os._exit(2)" {redirection}'
+    assert stop(agent, tmp_path, "sh", "-c", script)["text"] == "panic: closed"
