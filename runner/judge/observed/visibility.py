@@ -38,6 +38,8 @@ class Visibility:
         self.declared_s: dict[tuple[str, str], float] = {}
         """Node and fact → its polling interval, which the extra polls at a restart do not shorten."""
         self._spans: dict[tuple[str, str], list[Span]] = {}
+        self._medians_s: dict[tuple[str, str], float] = {}
+        """Node and fact → the upper median of the last five intervals between its responses."""
         self._lone_polls: dict[str, dict[str, Span]] = {}
         """Node → fact → its only poll before a silence, which dates the value until the next poll."""
 
@@ -83,7 +85,12 @@ class Visibility:
             if requested_at is None:
                 polls_by_node.pop(node, None)
             else:
-                polls_by_node.setdefault(node, []).append((float(requested_at), t))
+                polls = polls_by_node.setdefault(node, [])
+                polls.append((float(requested_at), t))
+                intervals = sorted([later[1] - earlier[1] for earlier, later in pairwise(polls[-6:])]) or [
+                    0.0
+                ]
+                self._medians_s[node, fact] = intervals[len(intervals) // 2]
 
     def fall_silent(self, node: str, since: float) -> None:
         """Record that a node stopped responding; ``since`` is the time of the last sample before that.
@@ -114,10 +121,7 @@ class Visibility:
         return max((self._interval_s(node, fact) for node in self.polls.get(fact, ())), default=0.0)
 
     def _interval_s(self, node: str, fact: str) -> float:
-        """Return the upper median of the last five intervals between responses, or the declared if longer."""
-        polls = self.polls[fact][node]
-        intervals = sorted([later[1] - earlier[1] for earlier, later in pairwise(polls[-6:])]) or [0.0]
-        return max(intervals[len(intervals) // 2], self.declared_s.get((node, fact), 0.0))
+        return max(self._medians_s[node, fact], self.declared_s.get((node, fact), 0.0))
 
     def interruptions(self, node: str, fact: str) -> list[Span]:
         """Return the times in which a node's fact was unobserved for any reason, merged and in order."""
