@@ -24,6 +24,8 @@ class Transaction(NamedTuple):
     to: str
     value: int
     data: str
+    gas: int = GAS
+    tip: int | None = None
 
 
 class Chain:
@@ -31,7 +33,8 @@ class Chain:
 
     def __init__(self, funded, decode, *, london=True):
         self.funded, self.decode, self.london = funded, decode, london
-        self.price = 1000
+        self.price, self.min_price, self.slots = 1000, 0, 10**6
+        self.gas = self.funding_gas = GAS
         self.blocks: list[list[Transaction]] = [[]]
         self.pool: dict[tuple[str, int], Transaction] = {}
         self.received: list[Transaction] = []
@@ -46,14 +49,19 @@ class Chain:
             for tx in block:
                 nonces[tx.sender] += 1
                 balances[tx.sender] -= tx.value + GAS * tx.price
-                balances[tx.to] += tx.value
+                balances[tx.to] += tx.value if tx.gas >= self.funding_gas else 0
         return nonces, balances
 
     def seal(self):
         """Make a block if a transaction can be executed."""
         (nonces, balances), block = self.state(), []
         for (sender, nonce), tx in sorted(self.pool.items()):
-            if nonce == nonces[sender] and tx.price >= self.price and balances[sender] > tx.value:
+            paid = tx.price if tx.tip is None else min(tx.price, self.price + tx.tip)
+            if (
+                nonce == nonces[sender]
+                and paid >= max(self.price, self.min_price)
+                and balances[sender] > tx.value
+            ):
                 nonces[sender] += 1
                 block.append(self.pool.pop((sender, nonce)))
         self.blocks += [block] if block else []
@@ -68,7 +76,10 @@ class Chain:
         return "0x539"
 
     def eth_gasPrice(self):
-        return hex(self.price)
+        return hex(max(self.price, self.min_price))
+
+    def eth_estimateGas(self, call):
+        return hex(self.funding_gas if "value" in call else self.gas)
 
     def eth_blockNumber(self):
         return hex(len(self.blocks) - 1)
@@ -100,6 +111,10 @@ class Chain:
             raise ValueError("insufficient funds for gas * price + value")
         if (old := self.pool.get(tx[:2])) and tx.price < 1.1 * old.price:
             raise ValueError("already known" if old == tx else "replacement transaction underpriced")
+        if tx.gas < self.gas:
+            raise ValueError("intrinsic gas too low")
+        if tx.nonce >= nonces[tx.sender] + self.slots:
+            raise ValueError("txpool is full")
         self.pool[tx[:2]] = tx
         return "0x" + "ab" * 32
 

@@ -14,11 +14,13 @@ These rules keep the client from causing or hiding a failure:
 from __future__ import annotations
 
 import json
+import re
 import sys
 from collections import deque
 from collections.abc import Callable, Generator, Mapping
 from dataclasses import dataclass, field
 from itertools import count
+from math import ceil
 from time import monotonic
 from typing import Any, NamedTuple, TypeVar
 
@@ -26,7 +28,7 @@ from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.queries.model import QueryResult, read_request
 from faults.agent.monitor.queries.router import QueryRouter
-from faults.agent.workload.keys import Key
+from faults.agent.workload.keys import Key, key_text
 from faults.agent.workload.outcomes import (
     ACKED,
     DONE,
@@ -45,7 +47,10 @@ _POLL_S = 0.2
 _CHECK_S = 1.0
 """The interval at which fees and the node's transaction pool are checked, and transactions are resent."""
 _CALL_TIMEOUT_S, _SIGNER_TIMEOUT_S = 10.0, 60.0
-_GAS = 30_000
+_MIN_GAS = 30_000
+_POOL_SLOTS, _MAX_SENDERS = 16, 64
+"""The transactions per sender that geth guarantees and reth allows in a pool, and a stream's most senders."""
+_FUNDED_BY_ANOTHER = re.compile(r"(?i)already|\bknown|replace|nonce.{0,8}low|oldnonce")
 _BATCH = 16
 """The most queued writes that are sent at once."""
 _RESEND_LIMIT = 256
@@ -70,6 +75,7 @@ class _Fees(NamedTuple):
     price: int
     """The gas price, or with a ``tip`` (EIP-1559) its upper limit."""
     tip: int | None
+    gas: int = _MIN_GAS
 
 
 @dataclass
@@ -87,7 +93,7 @@ class _Transaction:
     """The reason to report at the deadline."""
 
 
-@dataclass
+@dataclass(eq=False)
 class _Account:
     name: str
     address: str = ""
@@ -105,7 +111,10 @@ class _Signer(ProgramTransport):
 
 
 class EvmTransport:
-    """The transport of one stream. ``described`` has the HTTP endpoint, and ``evm``: the other settings."""
+    """The transport of one stream.
+
+    ``described`` has the HTTP endpoint, the settings ``evm``, and ``in_flight``: the requests per timeout.
+    """
 
     def __init__(
         self,
@@ -138,10 +147,14 @@ class EvmTransport:
         self._chain, self._fees, self._lowest_price = 0, _Fees(0, None), 0
         self._funder = _Account("")
         self._index = int(described["stream"])
-        """The number of the current sender, or of the next one while there is none."""
-        self._sender: _Account | None = None
+        """The number of the next sender."""
+        self._wanted_senders = min(_MAX_SENDERS, ceil(described.get("in_flight", 1) / _POOL_SLOTS))
+        self._senders: list[_Account] = []
         self._accounts: list[_Account] = []
-        """The sender, and the retired senders for which requests still wait."""
+        """The senders, and the retired senders for which requests still wait."""
+        self._price_floor: int | None = None
+        """The lowest gas price that the node has quoted. Its minimum price cannot be higher."""
+        self._funding_gas, self._funding_error = _MIN_GAS, ""
         self._queue: deque[tuple[Key, str, float]] = deque()
         self._is_ready = self._has_spare = self._is_closed = False
         self._is_new = not described.get("number")
@@ -198,19 +211,27 @@ class EvmTransport:
                 if is_behind or not self._is_ready or monotonic() >= check_at:
                     yield from self._check()
                     check_at = monotonic() + _CHECK_S
-                self._is_ready = self._sender is not None
+                self._is_ready = bool(self._senders)
                 if self._is_ready:
                     self._is_new, self._obstacle = False, "timeout"
                     self._send_queued()
                 else:
-                    funding = self._funder.unconfirmed.get(self._index)
-                    error = funding.failure if funding else ""
-                    self._obstacle = UNFUNDED + (f": {error}" if error.startswith("error") else "")
+                    self._obstacle = self._why_unfunded()
             except _Failure as failure:
                 self._is_ready, self._obstacle = False, failure.reason
                 while self._queue and failure.reason != "timeout":
                     self._done(self._queue.popleft()[0], monotonic(), (UNSENT, failure.reason))
             yield from self._pause()
+
+    def _why_unfunded(self) -> str:
+        failures = (one.failure for nonce, one in self._funder.unconfirmed.items() if nonce <= self._index)
+        rejections = (
+            one for one in failures if one.startswith("error") and not _FUNDED_BY_ANOTHER.search(one)
+        )
+        if not (error := next(rejections, self._funding_error)):
+            return UNFUNDED
+        # A node that has accepted such a transfer before is itself to blame.
+        return (ClientFailure if self._is_new else str)(f"funding a sender failed: {error}")
 
     def _confirm(self) -> Steps[bool]:
         """Acknowledge the confirmed writes. Return whether the node lacks one that it had confirmed."""
@@ -218,6 +239,8 @@ class EvmTransport:
         if self._depth:
             block = hex(max(0, (yield from self._quantity("eth_blockNumber")) - self._depth))
         for account in self._accounts[:]:
+            if not account.unconfirmed and account in self._senders[1:]:
+                continue
             try:
                 included, self._state_error = (yield from self._count(account, block)), ""
             except _Failure as failure:
@@ -225,84 +248,122 @@ class EvmTransport:
                     raise
                 # A restarted node may lack old states until new blocks come, which may need transactions.
                 included, self._state_error = account.confirmed, failure.reason
-            is_behind |= account is self._sender and included < account.confirmed
+            is_behind |= account in self._senders and included < account.confirmed
             while account.confirmed < min(included, account.next_nonce):
                 self._settle(account.unconfirmed.pop(account.confirmed), DONE)
                 account.confirmed += 1
-            if account is not self._sender and not any(t.request for t in account.unconfirmed.values()):
+            if account not in self._senders and not any(t.request for t in account.unconfirmed.values()):
                 self._accounts.remove(account)
         return is_behind
 
     def _check(self) -> Steps[None]:
         """Read the fees, resend what the node's pool lacks, and replace a sender that cannot continue."""
         yield from self._read_fees()
-        if self._sender is not None and not (yield from self._can_continue(self._sender)):
-            self._sender, self._is_ready, self._has_spare = None, False, False
-            self._index += self._streams
+        yield from self._retire_senders()
         for account in self._accounts:
             yield from self._resend(account)
-        if not self._has_spare or self._sender is None:
+        if not self._has_spare:
             yield from self._fund()
 
     def _read_fees(self) -> Steps[None]:
         self._chain = self._chain or (yield from self._quantity("eth_chainId"))
         price = yield from self._quantity("eth_gasPrice")
         block = yield from self._call("eth_getBlockByNumber", "latest", False)
+        data = "0x" + key_text(self._prefix, (0, 0)).hex()
+        gas = yield from self._estimate_gas({"to": self._funder.address, "data": data}, self._fees.gas)
         if not isinstance(block, dict) or block.get("baseFeePerGas") is None:
-            self._fees, self._lowest_price = (
-                _Fees(2 * price, None),
-                price,
-            )  # it may rise before the next block
+            self._fees = _Fees(2 * price, None, gas)  # the price may rise before the next block
+            self._lowest_price = price
             return
         base_fee = _integer(block["baseFeePerGas"], "baseFeePerGas")
         try:
             tip = yield from self._quantity("eth_maxPriorityFeePerGas")
         except _Failure:
-            tip = max(0, price - base_fee)
-        self._fees, self._lowest_price = _Fees(4 * max(base_fee, price) + tip, tip), base_fee + tip
+            tip = 0
+        # The tip alone covers a minimum price, however far the base fee falls. The current price would not
+        # do: nodes derive it from recent tips, so it would keep rising.
+        self._price_floor = min(price, self._price_floor or price)
+        tip = max(tip, price - base_fee, self._price_floor)
+        self._fees, self._lowest_price = _Fees(4 * max(base_fee, price) + tip, tip, gas), base_fee + tip
+
+    def _estimate_gas(self, call: Mapping[str, str], limit: int) -> Steps[int]:
+        """Return a gas limit for a call: ``limit``, unless the node says that it needs nearly as much."""
+        try:
+            needed = yield from self._quantity("eth_estimateGas", {"from": self._funder.address, **call})
+        except _Failure:
+            return limit
+        return limit if needed * 9 // 8 <= limit else needed * 5 // 4
 
     def _cost(self, transactions: int) -> int:
-        return transactions * _GAS * max(1, self._fees.price)
+        return transactions * self._fees.gas * max(1, self._fees.price)
 
-    def _can_continue(self, sender: _Account) -> Steps[bool]:
-        if (yield from self._count(sender, "pending")) < sender.confirmed:
-            self._is_ready = False
-            yield from self._pause()  # after a reorg, transactions take a moment to return to the pool
-            if (yield from self._count(sender, "pending")) < sender.confirmed:
-                return False
-        return (yield from self._balance(sender)) >= self._cost(len(sender.unconfirmed) + _RESERVE)
+    def _retire_senders(self) -> Steps[None]:
+        """Drop the senders that lack funds, or of which the node has lost a confirmed transaction."""
+        has_paused = False
+        for sender in self._senders[:]:
+            has_gap = yield from self._has_gap(sender)
+            if has_gap and not has_paused:
+                self._is_ready, has_paused = False, True
+                yield from self._pause()  # after a reorg, transactions take a moment to return to the pool
+                has_gap = yield from self._has_gap(sender)
+            if has_gap or (yield from self._balance(sender)) < self._cost(len(sender.unconfirmed) + _RESERVE):
+                self._senders.remove(sender)
+                self._is_ready = self._has_spare = False
 
-    def _fund(self) -> Steps[None]:
-        """Take the next funded sender if there is none, and pay all senders up to the one after it."""
-        funder, streams = self._funder, self._streams
-        paid = yield from self._count(funder, "latest")
-        while self._sender is None and self._index < paid:
+    def _has_gap(self, sender: _Account) -> Steps[bool]:
+        return sender.confirmed > 0 and (yield from self._count(sender, "pending")) < sender.confirmed
+
+    def _take_senders(self, paid: int) -> Steps[None]:
+        streams, wanted = self._streams, self._wanted_senders
+        while len(self._senders) < wanted and self._index < paid:
             # On a chain with a history, the earlier nonces have paid others.
-            self._index += max(0, (paid - self._index) // streams - 2) * streams
+            self._index += max(0, (paid - self._index) // streams - wanted - 1) * streams
             name = self._name(self._index)
             account = _Account(name, (yield from self._sign(name)))
-            is_funded = (yield from self._balance(account)) >= self._cost(2 * _RESERVE)
-            if is_funded and not (yield from self._count(account, "pending")):
-                self._sender = account
+            balance = yield from self._balance(account)
+            if balance >= self._cost(2 * _RESERVE) and not (yield from self._count(account, "pending")):
+                self._senders.append(account)
                 self._accounts.append(account)
-            else:
-                self._index += streams
-        nonces = range(paid, self._index + streams + 1)
+                self._funding_error = ""
+            elif (
+                not balance
+                and (sent := self._funder.unconfirmed.get(self._index))
+                and isinstance(sent.failure, Pooled)
+            ):
+                self._funding_error = (
+                    f"eth_getBalance returns 0 after a transfer with {sent.fees.gas} gas, so it has "
+                    "reverted, or another program uses 'key'"
+                )
+            self._index += streams
+
+    def _fund(self) -> Steps[None]:
+        """Take funded senders, and pay for those that are still missing, and for a spare one."""
+        funder, streams = self._funder, self._streams
+        paid = yield from self._count(funder, "latest")
+        yield from self._take_senders(paid)
+        nonces = range(paid, self._index + (self._wanted_senders - len(self._senders)) * streams + 1)
         self._has_spare = not nonces
         if not nonces:
             return
         balance = yield from self._balance(funder)
-        value = min(self._cost(_FUNDS), balance // (8 * streams))
+        shares = (self._wanted_senders + 7) * streams
+        value = min(self._cost(_FUNDS), balance // shares)
         if value >= self._cost(4 * _RESERVE):
+            transfer = {"to": (yield from self._sign("never funded")), "value": hex(value)}
+            self._funding_gas = yield from self._estimate_gas(transfer, self._funding_gas)
+            fees = self._fees_of(funder)
             funder.unconfirmed = {
-                nonce: funder.unconfirmed.get(nonce) or _Transaction(self._name(nonce), value, "", self._fees)
+                nonce: funder.unconfirmed.get(nonce) or _Transaction(self._name(nonce), value, "", fees)
                 for nonce in nonces
             }
             yield from self._resend(funder)
-        elif self._sender is None:
-            needed = 8 * streams * self._cost(4 * _RESERVE)
+        elif not self._senders:
+            needed = shares * self._cost(4 * _RESERVE)
             text = f"the account of 'key', {funder.address}, has {balance} wei: fund it with {needed} or more"
             raise _Failure(ClientFailure(text))
+
+    def _fees_of(self, account: _Account) -> _Fees:
+        return self._fees._replace(gas=self._funding_gas) if account is self._funder else self._fees
 
     def _name(self, index: int) -> str:
         """Name a sender. A stream that continues another cannot know which nonces that one has used."""
@@ -310,10 +371,10 @@ class EvmTransport:
         return f"{self._prefix} {index} {self._described.get('number', 0) if is_own else 0}"
 
     def _send_queued(self) -> None:
-        sender = self._sender
-        assert sender is not None
         for _ in range(min(_BATCH, len(self._queue))):
             request, key, deadline = self._queue.popleft()
+            # Each busy sender is polled, so use few of them while they have room.
+            sender = min(self._senders, key=lambda one: len(one.unconfirmed) // (_POOL_SLOTS // 2))
             nonce = sender.next_nonce
             sender.next_nonce += 1
             sender.unconfirmed[nonce] = _Transaction(sender.name, 0, key, self._fees, request, deadline)
@@ -328,7 +389,7 @@ class EvmTransport:
         included = yield from self._count(account, "latest")
         pooled = yield from self._count(account, "pending")
         due = [(n, t) for n, t in account.unconfirmed.items() if n >= included and t.resend_at <= monotonic()]
-        lacking = [(n, t) for n, t in due if n >= pooled or self._is_underpriced(t.fees)]
+        lacking = [(n, t) for n, t in due if n >= pooled or self._is_underpriced(account, t.fees)]
         self._start(self._send_in_order(account, lacking[:_RESEND_LIMIT]))
 
     def _send_in_order(self, account: _Account, transactions: list[tuple[int, _Transaction]]) -> Steps[None]:
@@ -336,23 +397,28 @@ class EvmTransport:
         for nonce, transaction in transactions:
             if account.unconfirmed.get(nonce) is not transaction:  # confirmed meanwhile
                 continue
-            if self._is_underpriced(transaction.fees):
+            if self._is_underpriced(account, transaction.fees):
                 # Nodes accept a replacement only if both fees are at least 10% higher.
-                (old_price, old_tip), (price, tip) = transaction.fees, self._fees
+                (old_price, old_tip, _), (price, tip, gas) = transaction.fees, self._fees_of(account)
                 tip = None if tip is None else max(tip, (old_tip or 0) * 9 // 8 + 1)
-                transaction.fees, transaction.signed = _Fees(max(price, old_price * 9 // 8 + 1), tip), ""
+                transaction.fees, transaction.signed = _Fees(max(price, old_price * 9 // 8 + 1), tip, gas), ""
             if not (yield from self._send(account, nonce, transaction)):
                 break
         account.is_resending = False
 
-    def _is_underpriced(self, fees: _Fees) -> bool:
-        return fees.price < self._lowest_price or (fees.tip is not None and fees.tip < (self._fees.tip or 0))
+    def _is_underpriced(self, account: _Account, fees: _Fees) -> bool:
+        _, tip, gas = self._fees_of(account)
+        return (
+            fees.price < self._lowest_price
+            or fees.gas < gas
+            or (fees.tip is not None and fees.tip < (tip or 0))
+        )
 
     def _send(self, account: _Account, nonce: int, transaction: _Transaction) -> Steps[bool]:
         """Send a transaction. Return False if the node did not respond."""
         responded = True
         transaction.resend_at = monotonic() + _CALL_TIMEOUT_S
-        fields = {"from": account.name, "nonce": nonce, "chain": self._chain, "gas": _GAS}
+        fields = {"from": account.name, "nonce": nonce, "chain": self._chain}
         fields |= {"to": transaction.to, "value": transaction.value, "data": transaction.data}
         try:
             transaction.signed = transaction.signed or (

@@ -156,7 +156,9 @@ class Workload:
                 self._look_up(key, node, self._fanout)
 
         if spec.get("register") is None:
-            stream.transport = self._transports.create(spec, on_response)
+            stream.transport = self._transports.create(
+                {**spec, "in_flight": self._timeout / interval_s}, on_response
+            )
         else:
             stream.transport = RegisterClient(self._transports, spec, self._seed, record_outcome)
         return stream

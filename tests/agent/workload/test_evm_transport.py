@@ -20,7 +20,9 @@ TIMEOUT_S = 5.0
 def decode(raw):
     fields = json.loads(raw)
     sender, to = f"@{fields['from']}", f"@{fields['to']}"
-    return Transaction(sender, fields["nonce"], fields["price"], to, fields["value"], fields["data"])
+    return Transaction(
+        sender, fields["nonce"], fields["price"], to, *map(fields.get, ("value", "data", "gas", "tip"))
+    )
 
 
 class Signer:
@@ -45,9 +47,9 @@ class World:
             evm_transport, "QueryRouter", lambda *_: SimpleNamespace(ask=self.ask, close=lambda: None)
         )
 
-    def start(self, *chains, behind=0):
+    def start(self, *chains, behind=0, **more):
         self.chains, self.behind = list(chains), behind
-        self.clients = [self.client(stream) for stream in range(len(chains))]
+        self.clients = [self.client(stream, **more) for stream in range(len(chains))]
         self.run(2, send=False)
         return self.run(3)
 
@@ -234,6 +236,54 @@ def test_rejected_funding_gives_the_nodes_reason(world, chain):
     chain.eth_sendRawTransaction = lambda _: int("intrinsic gas too low")
     sent = world.start(chain)
     assert "intrinsic gas too low" in world.outcomes[sent[0]][1]
+    assert isinstance(world.outcomes[sent[0]][1], ClientFailure)
+
+
+def test_reverted_funding_is_the_clients_failure(world, chain):
+    chain.funding_gas, chain.eth_estimateGas = 200_000, lambda _: int("unsupported")
+    sent = world.start(chain)
+    assert isinstance(world.outcomes[sent[0]][1], ClientFailure)
+
+
+def test_gas_follows_the_nodes_estimates(world, chain):
+    chain.funding_gas = 200_000
+    sent = world.start(chain)
+    chain.gas = 90_000
+    assert world.kinds(sent + world.run(2)) == {ACKED}
+
+
+def test_minimum_price_is_paid_while_the_base_fee_falls(world, chain):
+    chain.min_price, chain.eth_maxPriorityFeePerGas = 1000, lambda: "0x0"
+    world.start(chain)
+    for _ in range(10):
+        chain.price = chain.price * 7 // 8
+        assert world.run(0.5)[0] in chain.keys
+
+
+def test_tip_does_not_chase_a_price_that_follows_it(world):
+    chain = Chain("@", decode)
+    chain.eth_gasPrice = lambda: hex(chain.price + (chain.received[-1].tip if chain.received else 0))
+    world.start(chain)
+    assert len({tx.tip for tx in chain.received}) == 1
+
+
+def test_pool_limit_per_sender_delays_no_write(world, chain):
+    chain.slots = 16
+    world.start(chain, chain, in_flight=48)
+    sent = world.run(20, seal=False)
+    chain.seal()
+    assert set(sent) <= set(chain.keys)
+
+
+def test_lost_writes_of_idle_senders_stay_lost_and_block_nothing(world, chain):
+    world.start(chain, in_flight=48)
+    assert world.kinds(world.run(4.5, seal=False)[2:]) == {ACKED}
+    lost = {tx.data for tx in chain.blocks.pop()}
+    world.run(2, send=False)
+    sent = world.run(10, seal=False)
+    chain.seal()
+    assert set(sent) <= set(chain.keys)
+    assert not lost & set(chain.keys)
 
 
 def test_missing_old_state_does_not_stop_the_writes_that_would_advance_the_chain(world, chain):
