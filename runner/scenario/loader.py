@@ -7,7 +7,7 @@ import json
 import os
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Protocol
@@ -197,7 +197,8 @@ def _check(
     checker = Checker(
         assembly, data, report, dict(substitution.values), origin, sha256, spellings=substitution.spellings
     )
-    return checker.scenario(allow_exec=allow_exec), report.found
+    scenario = checker.scenario(allow_exec=allow_exec)
+    return scenario and replace(scenario, used_parameters=frozenset(substitution.used)), report.found
 
 
 def _check_document_kind(data: Any, report: Report) -> bool:

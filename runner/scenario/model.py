@@ -448,6 +448,7 @@ class Scenario:
     """The installed plug-ins, preset files and predicate files that the scenario uses."""
     unavailable: tuple[str, ...] = ()
     """Why custom predicates cannot be evaluated: their package is missing, or their file was not executed."""
+    used_parameters: frozenset[str] = field(default=frozenset(), kw_only=True, compare=False, repr=False)
     format: int = field(default=1, kw_only=True)
     standard: frozenset[str] = field(default=frozenset(), kw_only=True)
     """The standard checks that ``expect`` includes, as far as they apply: all in format 2."""

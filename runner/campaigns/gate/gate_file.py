@@ -291,7 +291,7 @@ def read_gate(
     reader = _Reader(path.parent, fields, document, report, survey, network_path, params, allow_exec)
     series = reader.series()
     if not report.found:  # a scenario that failed to load may have declared them
-        _check_params(params, reader.declared, report)
+        _check_params(params, reader.declared, reader.scenarios, report)
     if not (series or report.found):
         reasons = "; ".join(f"{name}: {reason}" for name, reason in reader.left_out.items())
         report.add(("scenarios",), f"the network supports none of the scenarios ({reasons})", key=True)
@@ -574,11 +574,19 @@ def _raw_scenario(file: str) -> Mapping[str, Any]:
     return data if isinstance(data, dict) else {}
 
 
-def _check_params(params: Mapping[str, str], declared: Sequence[str], report: Report) -> None:
+def _check_params(
+    params: Mapping[str, str], declared: Sequence[str], scenarios: Mapping[str, Scenario], report: Report
+) -> None:
     for name in params:
         if name not in declared:
             hint = nearest_or_all(name, declared) if declared else ": declare it in 'parameters'"
             report.found.append(Problem(f"--param {name}", 0, 0, f"no scenario has this parameter{hint}"))
+        elif scenarios and not any(name in scenario.used_parameters for scenario in scenarios.values()):
+            text = (
+                f"this parameter is not used by any scenario or network that the gate runs: write ${name} "
+                "where it applies, or remove the option"
+            )
+            report.found.append(Problem(f"--param {name}", 0, 0, text))
 
 
 def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report: Report) -> None:
