@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from faults.agent.processes import executables
@@ -66,6 +66,26 @@ def of_agents(request: Callable[..., Any], groups: Mapping[str, str]) -> Iterato
     with suppress(LinkError):
         for row in request("programs", nodes=list(groups), within_s=120)["programs"]:
             yield NodeProgram(groups[row["node"]], row["program"], sha256=row["sha256"], child=row["child"])
+
+
+def may_be_wrapper(program: NodeProgram) -> bool:
+    """Return whether a program is a shell or a script, and so may only start the real one."""
+    if os.path.basename(program.file) in ("sh", "bash", "dash", "zsh", "env"):
+        return True
+    try:
+        with open(program.file, "rb") as file:
+            return file.read(4) != b"\x7fELF"
+    except OSError:
+        return False
+
+
+def behind_wrappers(named: Sequence[NodeProgram], running: Iterable[NodeProgram]) -> Iterator[NodeProgram]:
+    """Yield the running programs that the commands do not name, except a wrapper's passing system tools."""
+    known = {(program.group, os.path.realpath(program.file)) for program in named}
+    for program in running:
+        is_tool = program.child and program.name.startswith(("/usr/bin/", "/bin/"))
+        if not is_tool and (program.group, os.path.realpath(program.name)) not in known:
+            yield replace(program, child=True)
 
 
 def of_image(group: str, name: str, digest: str) -> NodeProgram:

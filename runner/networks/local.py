@@ -344,7 +344,18 @@ class LocalDriver:
                 versions[name]["config"] = {"version": name, **bugs}
         return versions
 
-    def _programs(self) -> Iterator[fingerprints.NodeProgram]:
+    def _programs(self) -> list[fingerprints.NodeProgram]:
+        named = list(self._named_programs())
+        wrapped = {program.group for program in named if fingerprints.may_be_wrapper(program)}
+        # Without a readiness check, a wrapper may not have started the node yet.
+        groups = [group for group in self.network.groups if group.name in wrapped and group.ready]
+        nodes = {name: group.name for group in groups for name in group.members}
+        running = fingerprints.of_agents(self.link.request, nodes) if nodes else ()
+        # A script that was written for this run differs from run to run.
+        shared = (one for one in running if not Path(one.name).is_relative_to(self._run))
+        return [*named, *fingerprints.behind_wrappers(named, shared)]
+
+    def _named_programs(self) -> Iterator[fingerprints.NodeProgram]:
         """Yield every version of each group's program. Call after set-up, which may build them."""
         for group in self.network.groups:
             if group.use is not None:  # a built-in network, which Seatrial's version identifies

@@ -16,6 +16,7 @@ from runner.campaigns.statistics import MIN_TRIALS, SIGNIFICANCE_LEVEL, Comparis
 from runner.campaigns.trial_identity import Identity, conflicts, differences
 from runner.records.time_format import digits
 from runner.reports.formatting import count, format_sampled
+from runner.scenario.command_files import SYSTEM
 
 Status = Literal["passed", "failed", "not evaluated", "not applicable"]
 INPUTS, RECORDS, SLOWER = "inputs", "records", "slower"
@@ -328,16 +329,18 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
 def _hashed_files(identities: Collection[Identity]) -> list[str]:
     """Describe the input files other than node programs, so that gates on different files read differently.
 
-    The nodes' own files come first, and of those the nearest to the scenario. The rest share one hash.
+    The nodes' own files come first, and of those the programs, and then the nearest to the scenario. The rest
+    share one hash.
     """
     programs = {program.sha256 for identity in identities for program in identity.programs}
     files = sorted({
-        (not file.release, name.count("/"), name, file.digest)
+        (not file.release, file.kind != "program" or file.path.startswith(SYSTEM),
+         name.count("/"), name, file.digest)
         for identity in identities
         for name, file in (identity.files or {}).items()
         if not file.is_output and file.digest not in programs
     })  # fmt: skip
-    texts = [f"{name} {digest[:7]}" for _, _, name, digest in files[:MAX_FILES]]
+    texts = [f"{name} {digest[:7]}" for *_, name, digest in files[:MAX_FILES]]
     if rest := files[MAX_FILES:]:
         texts.append(f"{len(rest)} more {_short_hash(rest)}")
     if settings := [sorted(identity.settings.items()) for identity in identities if identity.settings]:
