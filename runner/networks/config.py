@@ -6,10 +6,10 @@ driver, to keep scenario parsing fast.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Annotated, Any, ClassVar, NamedTuple
 
-from pydantic import Field, model_validator
+from pydantic import Field, ValidationError, WrapValidator, model_validator
 
 from faults.conditions.condition import OnLinks
 from faults.fields import NAME, Values, format_value, problem
@@ -48,6 +48,18 @@ class MetadataSource(Values):
                 v=format_value(value),
             )
         return value
+
+
+def _read_stake(value: Any, read: Callable[[Any], Any]) -> Any:
+    if isinstance(value, dict) and not any(str(key)[:1].isdigit() for key in value):
+        return MetadataSource.model_validate(value)
+    try:
+        return read(value)
+    except ValidationError:
+        forms = "a number, a list of numbers, {40: 1, 10: 3} or {label: NAME}"
+        raise problem(
+            "stake", "{v} is not a valid stake: write {forms}", v=format_value(value), forms=forms
+        ) from None
 
 
 class DiscoveredNode(Values):
@@ -104,8 +116,13 @@ class DiscoveredGroup(Values):
     zone: MetadataSource | None = None
     """Label or pod annotation that holds each node's zone. With ``deploy``, the labels of hosts cannot supply
     ``zone`` or ``stake``."""
-    stake: MetadataSource | None = None
-    """Label or pod annotation that holds each node's stake. By default, every node has stake 1."""
+    stake: (
+        Annotated[float | list[float] | MetadataSource | dict[str, int], WrapValidator(_read_stake)] | None
+    ) = None
+    """Voting weight: one value, a list assigned round-robin in the natural order of the names, node counts
+    per value (``{40: 1, 10: 3}``), or the label or pod annotation that holds it (``{label: NAME}``). ``0`` is
+    for a node that does not vote. Default: ``1``.
+    """
     ports: dict[Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")], PortField] | None = None
     """Listening ports of the nodes, by name: ``{p2p: 7000}``."""
     ready: Ready | None = None

@@ -8,6 +8,7 @@ parsed again.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 
 from faults.fault import NodeInfo
@@ -15,7 +16,7 @@ from runner.networks.config import DiscoveredGroup, DiscoveredNode, MetadataSour
 from runner.networks.deploy.variables import expand
 from runner.networks.description import Version
 from runner.scenario.deploy import generated_settings, replaces_nodes
-from runner.scenario.groups import ParsedGroup, check_ready, with_observe
+from runner.scenario.groups import ParsedGroup, assign_stakes, check_ready, with_observe
 from runner.scenario.model import Group
 from runner.scenario.parameters import ensure_list
 from runner.scenario.parse_context import Context, collect
@@ -77,6 +78,8 @@ def read_discovered(
     _check_fields(fields, verbatim["find"], loc, context)
     check_ready(fields.ready, loc, context)
     group = _build_group(fields, verbatim["find"])
+    if fields.stake is not None and not isinstance(fields.stake, MetadataSource):
+        group = _with_stakes(group, fields.stake, (*loc, "stake"), context)
     return ParsedGroup(
         loc,
         group.name,
@@ -87,6 +90,17 @@ def read_discovered(
         named=fields.group is not None,
         members_known=bool(group.members),
     )
+
+
+def _with_stakes(
+    group: Group, stake: float | list[float] | dict[str, int], loc: Loc, context: Context
+) -> Group:
+    if group.members:
+        return replace(group, stakes=assign_stakes(stake, group.members, loc, context) or group.stakes)
+    # Before discovery, only the values can be checked.
+    values = dict.fromkeys(stake, 1) if isinstance(stake, dict) else ensure_list(stake)
+    assign_stakes(values, ("",) * len(values), loc, context)
+    return group
 
 
 def _unsupported_keys(kind: type[DiscoveredGroup], network: Mapping[str, Any]) -> dict[str, str]:
@@ -137,7 +151,7 @@ def _check_fields(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context
         node_noun = fields.one  # such as "container"
         context.report.add((*loc, "find"), f"no nodes were discovered: no running {node_noun} matches 'find'")
     for key, source in (("zone", fields.zone), ("stake", fields.stake)):
-        if source is None:
+        if not isinstance(source, MetadataSource):
             continue
         has_both_or_neither = (source.label is None) == (source.annotation is None)
         if has_both_or_neither:
@@ -165,6 +179,9 @@ def _strings_in(raw: Any, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[st
     if isinstance(raw, dict):
         for key, value in raw.items():
             yield from _strings_in(value, (*keys, key))
+    elif isinstance(raw, list):
+        for item in raw:
+            yield from _strings_in(item, keys)
     elif isinstance(raw, str):
         yield keys, raw
 
@@ -201,8 +218,8 @@ def _build_group(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
     )
 
 
-def _metadata_source(source: MetadataSource | None) -> dict[str, str]:
-    return {} if source is None else source.model_dump(exclude_none=True)
+def _metadata_source(source: object) -> dict[str, str]:
+    return source.model_dump(exclude_none=True) if isinstance(source, MetadataSource) else {}
 
 
 def group_path(network: Mapping[str, Any], group: str) -> Loc:

@@ -400,7 +400,7 @@ def _build_group(
     context: Context,
 ) -> Group | None:
     """Build the group, assigning stakes and zones to its members; None if either is invalid."""
-    stakes = _assign_stakes(fields.stake, members, (*loc, "stake"), context)
+    stakes = assign_stakes(fields.stake, members, (*loc, "stake"), context)
     zones = _assign_zones(fields.zones, members, (*loc, "zones"), context)
     folder = bugs_folder(fields.bugs_path, loc, context)
     if stakes is None or zones is None:
@@ -449,7 +449,7 @@ def _stays_down(fields: GroupFields) -> bool:
     return find is not None and find.unit is None and find.container is None and not fields.run
 
 
-def _assign_stakes(
+def assign_stakes(
     stake: float | list[float] | dict[str, int] | None, members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[float, ...] | None:
     """Assign stakes to members: one value, a list round-robin, or counts (``{40: 1, 10: 3}``)."""

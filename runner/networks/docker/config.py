@@ -8,14 +8,14 @@ from typing import Annotated, Any, Self
 from pydantic import Field, field_validator, model_validator
 
 from faults.fields import Values, problem
-from runner.networks.config import Agent, DiscoveredGroup, DriverKeys, GroupProblem, Text
+from runner.networks.config import Agent, DiscoveredGroup, DriverKeys, GroupProblem, MetadataSource, Text
 
 
 class ContainerFind(Values):
     """The selector of a container group. Set exactly one of 'service', 'labels' and 'name'."""
 
-    service: Text | None = None
-    """Compose service name. Requires ``project`` in the network."""
+    service: Text | Annotated[list[Text], Field(min_length=1)] | None = None
+    """Compose service name, or a list of them. Requires ``project`` in the network."""
     labels: Annotated[dict[str, Text], Field(min_length=1)] | None = None
     """Labels that a container must all have."""
     name: Text | None = None
@@ -52,7 +52,7 @@ class Containers(DiscoveredGroup):
                 "'enclave' selects existing containers: remove it, or remove 'deploy'", ("find",)
             )
         for key, source in (("zone", self.zone), ("stake", self.stake)):
-            if source is not None and source.label is None and source.annotation is not None:
+            if isinstance(source, MetadataSource) and source.label is None and source.annotation is not None:
                 yield GroupProblem("containers have no annotations: use 'label'", (key, "annotation"))
 
 

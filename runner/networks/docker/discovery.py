@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from faults.fault import NodeInfo
+from faults.fields import as_list
 from runner.networks.agents import state_directories
 from runner.networks.base import Held, Missing
 from runner.networks.description import Group, Network
@@ -53,6 +54,10 @@ def match_groups(everyone: Sequence[Container], network: Network, project: str |
             for container in everyone
             if _selects(group, container, network, project)
         }
+        for service in as_list(group.find.get("service", [])):
+            if all(container.labels[SERVICE] != service for container in nodes.values()):
+                unmatched = replace(group, find={"service": service})
+                raise Missing(_empty_group_message(unmatched, everyone, network, project), group=group.name)
         if not nodes:
             raise Missing(_empty_group_message(group, everyone, network, project), group=group.name)
         # Containers must be running, except in a group whose nodes wait for a ``start`` step.
@@ -125,7 +130,7 @@ def matches(container: Container, find: Mapping[str, object]) -> bool:
         return False  # a container of 'docker compose run' or of a service's hook is never a node
     labels, name = find.get("labels"), find.get("name")
     if "service" in find:
-        return container.labels.get(SERVICE) == find["service"]
+        return container.labels.get(SERVICE) in as_list(find["service"])
     if isinstance(labels, Mapping):
         return all(container.labels.get(key) == value for key, value in labels.items())
     if isinstance(name, str) and name.endswith("*"):

@@ -107,3 +107,10 @@ def test_container_matching_two_groups_is_rejected():
 def test_host_network_container_is_accepted_if_ports_are_declared():
     containers = [container("chain-miner-1", "miner", shares="host")]
     assert discovered_names(group(ports={"p2p": 7000}), containers=containers, project="chain") == ["miner-1"]
+
+
+def test_each_listed_service_must_have_a_container():
+    both = group(find={"service": ["miner", "boot"]})
+    assert discovered_names(both, project="chain") == ["boot-1", "miner-1", "miner-2", "miner-10"]
+    with pytest.raises(Missing, match="service 'boot'"):
+        discovered_names(both, containers=MINERS, project="chain")

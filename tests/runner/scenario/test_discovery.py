@@ -190,3 +190,15 @@ def test_node_names_are_sorted_in_natural_order():
         "v10",
         "v-1",
     ]
+
+
+@pytest.mark.parametrize(("stake", "stakes"), [("0", (0, 0)), ("[5, 0]", (5, 0)), ("{4: 1, 2: 1}", (4, 2))])
+def test_written_stakes_reach_the_nodes_and_the_stored_scenario(stake, stakes):
+    loaded, _ = load_with_discovery(QUIET.replace("{annotation: a/b}", stake))
+    for scenario in (loaded.scenario, load(loaded.scenario.resolved).scenario):
+        assert tuple(node.stake for node in nodes_of(scenario.network))[:2] == stakes
+
+
+@pytest.mark.parametrize("stake", ["-1", "much", "[]", "[1, x]", "{lable: x}", "{4x: 2}"])
+def test_invalid_stake_is_refused_before_discovery(stake):
+    assert {problem.line for problem in load(QUIET.replace("{annotation: a/b}", stake)).problems} == {9}

@@ -443,7 +443,7 @@ DISCOVERY_ERRORS = {
         "the container runtime restarts them",
     ),
     "zones dealt out": (docker("{find: {name: x}, «zones: [a, b]}"), "zone: {label: NAME}"),
-    "a stake of its own": (docker("{find: {name: x}, stake: «3}"), "got 3: write {label: NAME}"),
+    "a zone of its own": (docker("{find: {name: x}, zone: «3}"), "got 3: write {label: NAME}"),
     "a stake from nowhere": (kubernetes("{find: {pod: x}, «stake: {}}"), "exactly one of label, annotation"),
     "annotations of containers": (docker("{find: {name: x}, zone: {«annotation: z}}"), "use 'label'"),
     "groups without names": (
@@ -549,7 +549,7 @@ network:
   setup: {run: [x]}
   nodes:
     - {group: miners, find: {label: {app: miner}}, count: 9}
-    - {group: boot, find: {statefulset: boot, daemonset: boot}, waits: true, stake: 3}
+    - {group: boot, find: {statefulset: boot, daemonset: boot}, waits: true, stake: x}
     - {find: {pod: '*-1'}, zone: {label: eu, annotation: eu}, ready: {port: 80, log: up}}
     - {group: joiners, run: [x]}
     - miners
