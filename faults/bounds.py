@@ -12,8 +12,9 @@ from math import isfinite
 from typing import Any, NamedTuple
 
 from faults import fact_sets
+from faults.field_names import names_version
 from faults.fields import CLOCK_UNITS, NUMBER, Bound, Duration, Relative
-from faults.quantities import BIT_RATES, SIZES
+from faults.quantities import BIT_RATES
 
 _OPERATORS: Mapping[str, Callable[[Any, Any], bool]] = {
     ">": operator.gt,
@@ -26,7 +27,13 @@ _OPERATORS: Mapping[str, Callable[[Any, Any], bool]] = {
 _SEQUENCES = (list, tuple)
 _KINDS = {"": "number", "s": "duration", "bytes": "size"}
 _BOOLEANS = {"true": True, "false": False}
-_BYTES = {**SIZES, "TiB": 2.0**40, "B": 1.0, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12}
+_BYTES = {"B": 1.0, "kB": 1e3} | {
+    prefix + suffix: base**power
+    for power, prefix in enumerate("KMGTP", 1)
+    for suffix, base in (("B", 1e3), ("iB", 1024.0), ("i", 1024.0))
+}
+VERSION = re.compile(r"[vV]?\d+(?:\.\d+)+(?:[-+][\w.+-]+)?|[vV]\d+")
+_TWO_PARTS = re.compile(r"\d{1,9}\.(?:0|[1-9]\d{0,2})")
 
 
 class Number(NamedTuple):
@@ -99,7 +106,9 @@ def as_number(fact: str, value: Any) -> float | None:
     except Incomparable:
         return None
     return (
-        None if isinstance(number, bool) or (isinstance(number, float) and not isfinite(number)) else number
+        None
+        if isinstance(number, bool | list) or (isinstance(number, float) and not isfinite(number))
+        else number
     )
 
 
@@ -170,6 +179,8 @@ def _operands(bound: Bound, value: Any, number: Number | None) -> tuple[Any, Any
         if number is None or has_unit:
             raise Incomparable(f"reports {bound.fact} as a set: compare its size with a number")
         value = len(members)
+    if versions := _as_versions(bound, value):
+        return value, *versions
     if isinstance(value, str):
         # Test two texts for equality as they are, so that the hash 12e4 does not equal 120e3.
         is_version = bound.fact == "version"
@@ -188,15 +199,49 @@ def _operands(bound: Bound, value: Any, number: Number | None) -> tuple[Any, Any
     return value, value, number.value
 
 
+def _as_versions(bound: Bound, value: Any) -> tuple[list[Any], list[Any]] | None:
+    """Return the operands if both are versions. Raises Incomparable if it matters whether they are."""
+    if not isinstance(value, str | float):
+        return None
+    is_named = names_version(bound.fact)
+    if isinstance(value, float) and not (is_named or isinstance(bound.value, str)):
+        return None
+    reported, limit = str(value), str(bound.value)
+    if not VERSION.fullmatch(reported) or not (VERSION.fullmatch(limit) or (is_named and limit.isdecimal())):
+        return None
+    if bound.op in ("==", "!=") and "+" in limit:  # it asks for one build
+        return None
+    versions = _ordered(bound, reported.partition("+")[0], limit.partition("+")[0])
+    if isinstance(value, str) and (is_named or not (_parse_number(reported) and _parse_number(limit))):
+        return versions
+    if not (_TWO_PARTS.fullmatch(reported) and _TWO_PARTS.fullmatch(limit)):
+        return None
+    if isinstance(value, str) and isinstance(bound.value, str):
+        return versions
+    is_number = not is_named and (
+        limit.startswith("0.") or (isinstance(value, float) and bound.op in ("==", "!="))
+    )
+    holds = _OPERATORS[bound.op or "=="]
+    if is_number or holds(*versions) == holds(float(value), float(limit)):
+        return None
+    raise Incomparable(
+        f"reports {bound.fact} {value}, which compares differently as a number and as a version; for a "
+        f"version, read it as text into a fact named '…_version'; for a number, write {float(limit)}"
+    )
+
+
 def _ordered(bound: Bound, value: str, text: str) -> tuple[list[Any], list[Any]]:
     """Split two texts so that 1.10 follows 1.9, and 1.10-rc1 precedes 1.10. Raises Incomparable."""
 
     def word(part: str) -> tuple[bool, str]:
         return not re.match(r"[-.]?(alpha|beta|dev|pre|rc)\b", part), part
 
+    def padded(item: str) -> str:
+        return re.sub(r"^v?(\d+(?:\.\d+)*)", lambda m: m[1] + ".0" * (3 - m[1].count(".")), item.lower())
+
     left, right = (
         [int(part) if index % 2 else word(part) for index, part in enumerate(re.split(r"(\d{1,80})", item))]
-        for item in (re.sub(r"^v(?=\d)", "", value.lower()), re.sub(r"^v(?=\d)", "", text))
+        for item in map(padded, (value, text))
     )
     if left[0] != right[0] and len(left) + len(right) > 2:
         raise _not_a(f"text of the form of '{bound.value}'", bound, value)

@@ -296,7 +296,8 @@ def _parse_bound_value(text: str) -> int | float | str | Duration:
         text = quoted[2]
     if re.fullmatch(r"[-+]?\d+", text):
         return int(text)
-    if re.fullmatch(r"[-+]?\d+\.\d+", text) and not quoted:  # '1.10' may be a version
+    may_be_version = quoted or re.fullmatch(r"\d+\.[1-9]\d*0", text)  # 1.10 must not become 1.1
+    if re.fullmatch(r"[-+]?\d+\.\d+", text) and not may_be_version:
         return float(text)
     if re.fullmatch(rf"{NUMBER}(?:ms|s|m|h)", text) or re.fullmatch(rf"{NUMBER} [a-z][a-z_]*", text):
         return parse_duration(text)

@@ -178,6 +178,8 @@ class Observe:
     """The HTTP statuses that count as a response, besides 2xx."""
     thousands: tuple[str, ...] = field(default=(), kw_only=True)
     """The facts that are numbers with thousands separators."""
+    persistent: bool = field(default=False, kw_only=True)
+    """Whether ``command`` keeps running, and reads ``params`` as a line for each poll."""
     protocol: Protocol | None = field(default=None, kw_only=True, compare=False, repr=False)
     """What the query's preset declares about the protocol."""
 

@@ -7,10 +7,14 @@ from __future__ import annotations
 
 import operator
 import re
-from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from functools import lru_cache
 from typing import Any
+
+from faults.bounds import VERSION, compare
+from faults.field_names import names_version
+from faults.fields import Bound
 
 _OPERATORS: dict[str, Callable[[Any, Any], Any]] = {
     "+": operator.add,
@@ -41,6 +45,8 @@ class Operation:
     symbol: str
     left: Term
     right: Term
+    texts: tuple[str, str] = field(default=("", ""), compare=False)
+    """The operands as written, because the version 1.10 is not the number 1.1."""
 
 
 Term = Operation | int | float | str
@@ -75,6 +81,11 @@ def evaluate(term: Term, find: Callable[[str], Any]) -> Any:
     """
     if not isinstance(term, Operation):
         return to_number(find(term)) if isinstance(term, str) else term
+    if _COMPARISON.match(term.symbol) and any(map(names_version, term.texts)):
+        sides = zip((term.left, term.right), term.texts, strict=True)
+        operands = [find(text) if isinstance(side, str) else text for side, text in sides]
+        if are_versions(operands):
+            return compare_versions(term.symbol, *operands)
     left, right = evaluate(term.left, find), evaluate(term.right, find)
     if left is None or right is None:
         return None
@@ -83,6 +94,16 @@ def evaluate(term: Term, find: Callable[[str], Any]) -> Any:
     except ArithmeticError:
         return None
     return int(result) if isinstance(result, float) and result.is_integer() else result
+
+
+def are_versions(operands: Sequence[Any]) -> bool:
+    """Return whether all operands are texts in the form of a version."""
+    return all(isinstance(one, str) and VERSION.fullmatch(one) for one in operands)
+
+
+def compare_versions(symbol: Any, left: str, right: str) -> bool:
+    """Apply a comparison operator to two versions."""
+    return compare(Bound("version", symbol, right), left, {}).holds
 
 
 def to_number(value: Any) -> int | float | None:
@@ -111,7 +132,8 @@ def _parse_term(text: str) -> Term:
     for pattern in _BY_PRECEDENCE:
         if matches := list(pattern.finditer(top_level)):
             last = matches[-1]
-            return Operation(last[0], _parse_term(text[: last.start()]), _parse_term(text[last.end() :]))
+            left, right = text[: last.start()].strip(), text[last.end() :].strip()
+            return Operation(last[0], _parse_term(left), _parse_term(right), (left, right))
     # The whole term is in parentheses, whose contents were masked with underscores.
     if re.fullmatch(r"\(_+\)", top_level):
         return _parse_term(text[1:-1])

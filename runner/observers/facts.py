@@ -10,16 +10,18 @@ A fact is defined as one of:
   ``finalized: {each: result.blocks, point: [header.height, hash]}``.
 
 ``clock_error`` may be given as a timestamp from the node's clock, and a fact ending in ``_age`` as the
-timestamp from which the age counts.
+timestamp from which the age counts. A large number could be either, so the node's own name for it decides.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from faults import fact_sets
+from faults.field_names import names_difference, names_instant, names_version
 from runner.observers import peer_lists
 from runner.observers.json_path import find, mentions
 from runner.observers.observer import Observer, Reading
@@ -27,6 +29,12 @@ from runner.observers.values import InvalidValue, parse_height, parse_timestamp,
 
 CLOCK = "clock_error"
 AGE = "_age"
+_DATE = re.compile(r"\d{4}-?\d\d-?\d\d(?!\d)")
+
+
+def is_declared_timestamp(fact: str, unit: str | None) -> bool:
+    """Return whether a query's ``units`` say that the node reports an age as the time of the event."""
+    return unit == "timestamp" and fact.endswith(AGE)
 
 
 def points_of(facts: Mapping[str, Any]) -> frozenset[str]:
@@ -61,16 +69,25 @@ def inputs_of(written: Any, fields: Iterable[str]) -> list[str]:
     return [field for field in fields if any(mentions(path, field) for path in paths)]
 
 
-def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> Reading:
+def read(
+    document: Any,
+    facts: Mapping[str, Any],
+    asked: int | None = None,
+    *,
+    sources: Mapping[str, str] | None = None,
+) -> Reading:
     """Extract facts from a document, omitting those that are missing, null or unreadable.
 
     ``facts`` maps names to definitions, and ``asked`` is the queried height. The reading's ``why`` has the
-    first problem.
+    first problem. ``sources`` has the node's names for the values, where the definitions do not show them.
     """
     extracted = _ExtractedFacts()
     for name, definition in facts.items():
         try:
-            _extract(extracted, name, definition, document, asked)
+            if isinstance(definition, str):
+                _store_value(extracted, name, find(document, definition, asked), (sources or facts)[name])
+            else:
+                _extract(extracted, name, definition, document, asked)
         except InvalidValue as error:
             extracted.why = extracted.why or f"{name} {error}"
     # Explain a response that gave nothing at all: no fact, error, clock time or start of an age.
@@ -116,8 +133,8 @@ def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, he
     """Extract the fact ``name`` from a document into ``extracted``. Raises InvalidValue.
 
     Its definition ``spec`` is one of: ``[height path, hash path]``, a point (a block); ``{each, point}``, a
-    list of points, of which the highest is the value; ``{set: path}``; ``{not: path}``, a negated boolean; or
-    a plain JSON path. ``height`` is the queried height.
+    list of points, of which the highest is the value; ``{set: path}``; or ``{not: path}``, a negated boolean.
+    ``height`` is the queried height.
     """
     if isinstance(spec, list | tuple):
         point = _extract_point(document, spec, height)
@@ -130,12 +147,10 @@ def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, he
     elif isinstance(spec, Mapping) and spec.get("set"):
         if (items := find(document, spec["set"], height)) is not None:
             extracted.facts[name] = _encode_set(items)
-    elif isinstance(spec, Mapping):
+    else:
         value = find(document, spec["not"], height)
         if value is not None:
             extracted.facts[name] = not to_scalar(value)
-    else:
-        _store_value(extracted, name, find(document, spec, height))
 
 
 def _encode_set(items: Any) -> str:
@@ -176,7 +191,7 @@ def _extract_points(document: Any, spec: Mapping[str, Any], height: int | None) 
     return sorted((point for point in points if point is not None), key=lambda point: int(point[0]))
 
 
-def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
+def _store_value(extracted: _ExtractedFacts, name: str, value: Any, source: str) -> None:
     """Store the value of a fact that is defined by a plain JSON path.
 
     Most values are stored as they are, and peer lists are encoded as text. A timestamp is not itself the
@@ -187,10 +202,10 @@ def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
         return
     if peer_lists.is_peer_fact(name):
         extracted.facts[name] = peer_lists.encode(name, value)
-    elif name == CLOCK or name.endswith(AGE):
+    elif _may_be_timestamp(name, value, source):
         timestamp = parse_timestamp(value)
         if timestamp is None:
-            # The value is not a timestamp, so store it as the offset or the age itself. Omit an age of zero,
+            # The value is not a timestamp, so store it as the offset or the age itself. Omit a time of zero,
             # which means that the event has not happened yet.
             if name == CLOCK or to_scalar(value):
                 extracted.facts[name] = to_scalar(value)
@@ -202,7 +217,15 @@ def _store_value(extracted: _ExtractedFacts, name: str, value: Any) -> None:
         extracted.facts[name] = to_scalar(ungrouped(value))
     else:
         # A version such as "1.10" must stay text.
-        extracted.facts[name] = to_scalar(value, fractions=name != "version")
+        extracted.facts[name] = to_scalar(value, fractions=not (names_version(name) or names_version(source)))
+
+
+def _may_be_timestamp(name: str, value: Any, source: str) -> bool:
+    if name != CLOCK and not name.endswith(AGE):
+        return False
+    if not isinstance(scalar := to_scalar(value), int | float) or isinstance(scalar, bool):
+        return name == CLOCK or names_instant(source) or _DATE.match(str(scalar)) is not None
+    return not names_difference(source) if name == CLOCK else names_instant(source)
 
 
 def _no_facts_message(document: Any, facts: Mapping[str, Any]) -> str:

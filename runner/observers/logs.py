@@ -17,10 +17,13 @@ def log(pattern: str) -> Observer:
     """Create an observer that extracts facts from a matching log line."""
     compiled = re.compile(pattern)
     facts = {name: name for name in compiled.groupindex}  # each fact is read from the group of its name
+    # The word before a group is the node's name for the value, as in time=(?P<block_age>…).
+    labelled = re.findall(r"(\w*)\W*\(\?P<(\w+)>", re.sub(r"\\.", " ", pattern))
+    sources = facts | {name: label for label, name in labelled}
 
     def read(line: str) -> Reading:
         match = compiled.search(line)
-        return read_facts(match.groupdict() if match else {}, facts)
+        return read_facts(match.groupdict() if match else {}, facts, sources=sources)
 
     # A log is not read from a port or a path.
     return Observer(name="its log", port=0, path="", read=read, facts=tuple(facts))

@@ -17,7 +17,7 @@ from typing import Any
 from faults import fact_sets
 from faults.registry import import_all
 from runner.observers.peer_lists import is_peer_fact
-from runner.observers.values import MAX_NUMBER, to_scalar, ungrouped
+from runner.observers.values import MAX_NUMBER, parse_timestamp, to_scalar, ungrouped
 
 Facts = Mapping[str, Any]
 
@@ -77,6 +77,8 @@ class Observer:
     """The parser for a query that accepts error responses. Its second argument is the HTTP status."""
     thousands: tuple[str, ...] = ()
     """The facts that are numbers with thousands separators."""
+    timestamps: tuple[str, ...] = ()
+    """The ages that the node reports as Unix times."""
 
     def reading(
         self, body: str, asked: int | None = None, before: Reading | None = None, status: int = 200
@@ -94,6 +96,8 @@ class Observer:
                 parsed = self.read_status(body, status) if self.read_status else self.read(body)
             if self.thousands:
                 parsed = _with_numbers(parsed, self.thousands)
+            if self.timestamps:
+                parsed = _with_timestamps(parsed, self.timestamps)
             if before is None or (
                 parsed.facts != before.facts or parsed.points != before.points or parsed.why != before.why
             ):
@@ -119,6 +123,17 @@ def _with_numbers(reading: Reading, names: tuple[str, ...]) -> Reading:
                 del facts[name]
                 why = why or f"{name} is not a number with thousands separators: {text[:40]!r}"
     return replace(reading, facts=facts, why=why)
+
+
+def _with_timestamps(reading: Reading, names: tuple[str, ...]) -> Reading:
+    facts, since, why = dict(reading.facts), dict(reading.since), reading.why
+    for name in filter(facts.__contains__, names):
+        value = facts.pop(name)
+        if type(value) in _NUMBERS and (timestamp := parse_timestamp(value)):
+            since[name] = timestamp
+        else:
+            why = why or f"{name} is not a Unix time: {str(value)[:40]!r}"
+    return replace(reading, facts=facts, since=since, why=why)
 
 
 def _bounded_reading(reading: Reading) -> Reading:

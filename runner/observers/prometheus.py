@@ -257,6 +257,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     parsed_selectors = {fact: parse_selector(selector) for fact, selector in facts.items()}
     names = sorted({name for name, _, _ in parsed_selectors.values()})
     selectors = [(name, required_labels) for name, required_labels, _ in parsed_selectors.values()]
+    sources = {fact: label or name for fact, (name, _, label) in parsed_selectors.items()}
     absences = {fact for fact, selector in facts.items() if _ABSENT.fullmatch(selector)}
     defaults = {fact: _number(match[1]) for fact, text in facts.items() if (match := _DEFAULT.search(text))}
 
@@ -281,7 +282,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
         if not document:
             return Reading({}, why=problem or f"the metrics endpoint has no series {', '.join(names)}"[:200])
         # Read the values like those of a JSON response in which each fact's path is its name.
-        reading = read_facts(document, {fact: fact for fact in facts})
+        reading = read_facts(document, {fact: fact for fact in facts}, sources=sources)
         return Reading(reading.facts, wall_s=reading.wall_s, since=reading.since, why=problem or reading.why)
 
     absent_names = [name for fact, (name, _, _) in parsed_selectors.items() if fact in {*absences, *defaults}]

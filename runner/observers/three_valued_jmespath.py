@@ -11,11 +11,13 @@ from typing import Any
 from jmespath.functions import Functions, signature
 from jmespath.visitor import Options, TreeInterpreter
 
-from runner.observers.arithmetic import to_number
+from faults.field_names import names_version
+from runner.observers.arithmetic import are_versions, compare_versions, to_number
 
 Node = Any
 """A node of the syntax tree; jmespath has no public type for it."""
 _OPERATORS = ("comparator", "not_expression", "and_expression")
+_ORDERS = {"lt": "<", "lte": "<=", "gt": ">", "gte": ">="}
 _BOOLEAN_FUNCTIONS = ("contains", "starts_with", "ends_with")
 _NULL_AWARE_FUNCTIONS = ("not_null", "type")
 
@@ -55,6 +57,11 @@ def _truth(value: Any) -> bool | None:
     if value is None:
         return None
     return value is not False and value not in ("", [], {})  # unlike in Python, 0 is true
+
+
+def _is_version_field(node: Node) -> bool:
+    last = node["children"][-1] if node["type"] == "subexpression" else node
+    return last["type"] == "field" and names_version(last["value"])
 
 
 def _is_null(node: Node) -> bool:
@@ -98,7 +105,13 @@ class _Interpreter(TreeInterpreter):
         compares_with_null = any(map(_is_null, node["children"])) and not self.incomplete
         if not compares_with_null and any(map(self._is_unknown, operands)):
             return None
-        if any(type(operand) in (int, float) for operand in operands):  # as for a fact, "4" is a number
+        is_named = any(map(_is_version_field, node["children"]))
+        is_dotted = node["value"] in _ORDERS and are_versions(operands)
+        if is_dotted and (is_named or None in map(to_number, operands)):
+            return compare_versions(_ORDERS[node["value"]], *operands)
+        if is_named and node["value"] in _ORDERS and {*map(type, operands)} == {str, float}:
+            return None  # the literal `1.10` has become 1.1
+        if is_dotted or any(type(one) in (int, float) for one in operands):  # as for a fact, "4" is a number
             numbers = (to_number(one) if isinstance(one, str) else None for one in operands)
             operands = [one if n is None else n for one, n in zip(operands, numbers, strict=True)]
         try:

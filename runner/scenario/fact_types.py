@@ -7,9 +7,10 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Literal, NamedTuple
 
 from faults.bounds import Incomparable, compare, threshold
+from faults.field_names import names_version
 from faults.fields import NUMBER, Bound, Relative
 from runner.judge.observed import builtin_facts
-from runner.observers.facts import AGE, points_of
+from runner.observers.facts import AGE, is_declared_timestamp, points_of
 from runner.scenario.model import Observe
 
 
@@ -52,7 +53,7 @@ def _type_in(query: Observe, fact: str) -> FactType:
         return FactType("point")
     if isinstance(definition, Mapping):
         return FactType("count" if definition.get("set") else "boolean")
-    if fact.endswith(AGE):
+    if fact.endswith(AGE) and (fact not in query.units or is_declared_timestamp(fact, query.units[fact])):
         return FactType("number", "s")
     if query.prometheus and re.match(r"\s*absent\s*\(", definition):
         return FactType("boolean")
@@ -87,7 +88,7 @@ def type_error(bound: Bound, types: Mapping[str, FactType], units: Mapping[str, 
             f"'{fact}' is a number and cannot be compared with '{value}': write, for example, '{fact} {op} 3'"
         )
     kind, unit = types.get(fact, FactType())
-    if number is None and _LIKE_A_NUMBER.fullmatch(str(value)) and fact != "version":
+    if number is None and _LIKE_A_NUMBER.fullmatch(str(value)) and not names_version(fact):
         is_text = op in ("==", "!=") and kind in ("", "point")
         if not is_text:
             return (

@@ -161,7 +161,11 @@ def _check_fact_parameters(
 def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:
     """Parse one item of ``observe``: a preset, derived facts or a query. None if it is invalid."""
     # Values in ``command`` and ``env`` keep their spelling in the file, so that 1.10 does not become 1.1.
-    verbatim = restore_source_text(raw, loc, ("command", "env"), context) if isinstance(raw, dict) else raw
+    verbatim = (
+        restore_source_text(raw, loc, ("command", "program", "env"), context)
+        if isinstance(raw, dict)
+        else raw
+    )
     fields = validate_model(ObserveFields, verbatim, loc, context.report, what="'observe'")
     if fields is None:
         return None
@@ -182,7 +186,7 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
         return None
     check(fields, kind, raw, loc, ports, context)
     query = _to_observe(fields, raw)
-    if kind == "command":
+    if query.command:
         _record_program(query, loc, context)
     elif kind != "log" and not query.ports:  # fall back to the nodes' declared ports
         query = replace(query, ports=dict(ports))
@@ -205,6 +209,8 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
     """
     return replace(
         request_of(fields),
+        command=tuple(fields.command or fields.program or ()),
+        persistent=fields.program is not None,
         grpc=fields.grpc,
         descriptors=fields.descriptors,
         messages=fields.messages,

@@ -24,7 +24,7 @@ from runner.observers.prometheus import InvalidSelector, parse_selector
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc
 
-QUERY_KINDS = ("rpc", "grpc", "prometheus", "command", "log", "http")
+QUERY_KINDS = ("rpc", "grpc", "prometheus", "command", "program", "log", "http")
 """Query kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
 _EXAMPLES = {
     "http": "{height: result.height}",
@@ -32,24 +32,25 @@ _EXAMPLES = {
     "grpc": "{height: block.height}",
     "prometheus": "{leader: etcd_server_has_leader}",
     "command": "{role: role}",
+    "program": "{role: role}",
 }
 _KINDS_BY_KEY = {
     "post": ("http",),
     "accept": ("http",),
-    "params": ("rpc", "grpc"),
+    "params": ("rpc", "grpc", "program"),
     "descriptors": ("grpc",),
     "messages": ("grpc",),
     "tls": ("http", "rpc", "grpc", "prometheus"),
     "http": ("http", "rpc"),
-    "env": ("command",),
+    "env": ("command", "program"),
     "on": ("http", "rpc", "grpc", "prometheus"),
     "headers": ("http", "rpc", "grpc", "prometheus"),
     "login": ("http", "rpc", "grpc", "prometheus"),
     "token": ("http", "rpc", "grpc", "prometheus"),
     "ports": ("http", "rpc", "grpc", "prometheus"),
-    "facts": ("http", "rpc", "grpc", "prometheus", "command"),
-    "timeout": ("http", "rpc", "grpc", "prometheus", "command"),
-    "every": ("http", "rpc", "grpc", "prometheus", "command"),
+    "facts": ("http", "rpc", "grpc", "prometheus", "command", "program"),
+    "timeout": ("http", "rpc", "grpc", "prometheus", "command", "program"),
+    "every": ("http", "rpc", "grpc", "prometheus", "command", "program"),
 }
 """Optional key → the query kinds that accept it."""
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
@@ -123,8 +124,8 @@ FactField = Annotated[JsonPath | Point | FactFields, WrapValidator(_single_error
 class ObserveFields(Values):
     """Polls nodes for facts, with a preset (``observe: cometbft``), a custom query, or a list of both.
 
-    A query uses one of ``http``, ``rpc``, ``grpc``, ``prometheus``, ``command`` and ``log``. For example,
-    ``{http: /status, ports: {rpc: 8000}, facts: {height: chain.height}}`` requests
+    A query uses one of ``http``, ``rpc``, ``grpc``, ``prometheus``, ``command``, ``program`` and ``log``.
+    For example, ``{http: /status, ports: {rpc: 8000}, facts: {height: chain.height}}`` requests
     http://127.0.0.1:8000/status inside each node's network namespace. The first query of a list determines
     whether a node counts as responding. A group can have its own ``observe``. The topic ``facts`` lists the
     facts that need no query.
@@ -133,7 +134,8 @@ class ObserveFields(Values):
     ``head: [height, hash]`` defines a point, ``synced: {not: syncing}`` negates a boolean, and ``finalized:
     {each: blocks, point: [height, hash]}`` extracts points from a list. Numeric and hexadecimal strings
     become numbers, and a list becomes its length. ``clock_error`` and facts that end in ``_age`` accept
-    timestamps. A fact that is missing from a response becomes unknown, but ``led: leader != null`` becomes
+    timestamps: dates, and Unix times from a field with a name such as ``timestamp`` or ``block_time``.
+    A fact that is missing from a response becomes unknown, but ``led: leader != null`` becomes
     false.
 
     ``members: {set: "validators[].id"}`` defines a set. ``behind: layer - height`` computes a number with
@@ -172,7 +174,7 @@ class ObserveFields(Values):
     rpc: Annotated[str, Field(min_length=1)] | None = None
     """JSON-RPC method to call. Fact paths start inside its ``result``."""
     params: list[Any] | dict[str, Any] | None = None
-    """Parameters of the JSON-RPC call, or the gRPC request message as JSON."""
+    """Parameters of the JSON-RPC call or the ``program``, or the gRPC request message as JSON."""
     grpc: str | None = None
     """Unary or server-streaming gRPC method: ``package.Service/Method``. Fact paths use the field names of
     the ``.proto`` file; a stream is a list of messages. Requires the ``grpc`` extra. Enums are given by name
@@ -195,8 +197,16 @@ class ObserveFields(Values):
     ``SERIES || 0`` gives a default in that case.
     """
     command: Annotated[list[Argument], Field(min_length=1)] | None = None
-    """Command to run in the node's network namespace. It must print JSON or key-value lines. Requires
-    ``--allow-exec``.
+    """Command to run in the node's network namespace. It must print JSON, which may follow log lines, or
+    key-value lines: ``height: 5``, ``height 5`` or ``height=5 peers=3``. Requires ``--allow-exec``.
+    """
+    program: Annotated[list[Argument], Field(min_length=1)] | None = None
+    """Long-running client in the node's network namespace, shared by the node's queries with the same
+    arguments. For each poll, it reads the line ``query KEY``, followed by one word for each item of
+    ``params``; an item that is not a word is sent as JSON. It writes one line: ``KEY ok RESPONSE``, ``KEY
+    missing`` if there is no block at ``$height``, or ``KEY unknown WHY`` if the node did not respond. It may
+    omit the key if it responds in order. It is restarted if it exits, or if a response is overdue by 10 s.
+    Requires ``--allow-exec``.
     """
     log: Annotated[str, Field(min_length=1)] | None = None
     """Regular expression for the node's log. Named groups become facts: ``height=(?P<height>[0-9]+)``. More
@@ -217,7 +227,7 @@ class ObserveFields(Values):
     """Polling interval, from 10ms to 1h. Default: ``500ms``."""
     timeout: Annotated[DurationField, AfterValidator(_check_timeout)] | None = None
     """Response timeout, at most 60s. A slow response counts as observed when its request was sent. Default:
-    ``1s``, or ``3s`` for a command.
+    ``1s``, or ``3s`` for a command or program.
     """
     random: list[FactName] | None = None
     """Facts that rise at random intervals, such as ``[height, head]`` under proof of work. ``progress`` and
@@ -237,7 +247,8 @@ class ObserveFields(Values):
     """Units of the query's facts, such as ``{height: slot, finalized: epoch}``. Values in different units are
     never compared. All groups of a layer must use the same unit for a fact. If ``finalized`` has another unit
     than ``head``, checks on finality read the fact ``finalized_UNIT`` in the unit of ``head``; without that
-    fact, ``fresh_final`` finds the block among the heads by its hash.
+    fact, ``fresh_final`` finds the block among the heads by its hash. The unit ``timestamp`` declares that
+    the node reports an ``…_age`` fact as a Unix time.
     """
     on: Literal["address"] | None = None
     """Sends requests to the node's IP address instead of 127.0.0.1."""
@@ -250,7 +261,7 @@ class ObserveFields(Values):
     headers: dict[str, str | SecretFields] | None = None
     """HTTP request headers. Secret values must be ``{env: NAME}`` or ``{file: PATH}``."""
     env: dict[str, Argument | SecretFields] | None = None
-    """Environment variables for ``command``."""
+    """Environment variables for ``command`` or ``program``."""
 
     @model_validator(mode="before")
     @classmethod
@@ -295,10 +306,12 @@ def check(
             f"'{kind}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[kind]}",
             key=False,
         )
-    if kind not in ("log", "command") and not (raw.get("ports") or ports):
+    if kind not in ("log", "command", "program") and not (raw.get("ports") or ports):
         report(f"'{kind}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
     if kind == "log":
         _check_pattern(fields.log or "", report)
+    if any(QUERIED_HEIGHT in argument for argument in fields.program or ()):
+        report(f"a 'program' starts only once: move '{QUERIED_HEIGHT}' to 'params'", "program")
     if kind == "grpc":
         _check_grpc(fields, report)
     if kind == "prometheus":

@@ -35,6 +35,7 @@ SMALL = {
     "page": "--nodes 20",
     "partition": "4",
     "pods": "40",
+    "program_query": "2 --polls 3",
     "log_trigger": "--nodes 2 --rounds 2",
     "power_loss": "--nodes 2 --rounds 2",
     "resources": "10 --seconds 2",

@@ -17,7 +17,7 @@ from runner.networks.description import Group
 from runner.networks.discovery import with_node_ports
 from runner.observers import commands, http_json, logs
 from runner.observers.fact_parameters import facts_in
-from runner.observers.facts import derived_observer, inputs_of
+from runner.observers.facts import derived_observer, inputs_of, is_declared_timestamp
 from runner.observers.grpc_method import grpc_method
 from runner.observers.json_path import QUERIED_HEIGHT
 from runner.observers.observer import Observer, catalogue
@@ -160,6 +160,10 @@ def _group_queries(
             observer = http_json.accepting_errors(observer, spec.facts)
         if spec.thousands:
             observer = replace(observer, thousands=spec.thousands)
+        if timestamps := tuple(
+            fact for fact, unit in spec.units.items() if is_declared_timestamp(fact, unit)
+        ):
+            observer = replace(observer, timestamps=timestamps)
         interval_s = spec.every.seconds(units) if spec.every else DEFAULT_EVERY_S
         timeout_s = (
             min(max(spec.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if spec.timeout else None
@@ -196,7 +200,9 @@ def _with_reread_queries(queries: list[NodeQuery], watched: WatchedFacts) -> lis
     copies = [replace(query, on_demand=True) for query in polled if query.observer.points & watched.facts]
     # Finding the depth of a reorg means reading many heights at once, which takes ``BATCH_SIZE`` more copies.
     reorg_queries = [
-        query for query in polled if query.observer.points & watched.reorgs and not query.spec.command
+        query
+        for query in polled
+        if query.observer.points & watched.reorgs and (query.spec.persistent or not query.spec.command)
     ]
     if reorg_queries:
         copies += [replace(reorg_queries[0], on_demand=True, batched=True)] * BATCH_SIZE
@@ -322,7 +328,8 @@ def observer_of(spec: Observe, group: Group) -> Observer:
     if spec.is_derived:
         return derived_observer(spec.facts)
     if spec.command:
-        return commands.command(spec.command[0], spec.facts, {"command": spec.command})
+        line = {"persistent": True, "post": spec.params} if spec.persistent else {}
+        return commands.command(spec.command[0], spec.facts, {"command": spec.command, **line})
     if spec.prometheus is not None:
         return prometheus(spec.prometheus, port or 80, spec.facts)
     if spec.grpc is not None:

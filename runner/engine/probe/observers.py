@@ -10,8 +10,8 @@ from runner.engine.observe.node_facts import OWN_LIMITS, facts_at
 from runner.engine.observe.queries import NodeQuery, at_height
 from runner.engine.probe.client import ProbeClient
 from runner.engine.probe.exchange import Exchange, MissingFact, exchange_of
-from runner.observers.commands import parse_output
-from runner.observers.facts import is_optional
+from runner.observers.client_output import parse_output
+from runner.observers.facts import is_optional, json_paths
 from runner.observers.observer import InvalidResponse, Reading
 from runner.observers.path_hints import explain_missing, nearest_series
 
@@ -176,7 +176,7 @@ def _missing_paths(
 
     ``height`` is the queried block height, if any. The parser's explanation, ``reading.why``, is the default.
     """
-    document = parse_output(body)
+    document = parse_output(body, list(json_paths(query.spec.facts)))
     if query.spec.rpc:  # a JSON-RPC response wraps the document in ``result``
         document = document.get("result")
     missing = {}

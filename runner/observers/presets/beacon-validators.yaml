@@ -4,7 +4,7 @@ about: >-
   1 MiB.
 source: https://ethereum.github.io/beacon-APIs/
 tried: live
-ran_against: Prysm 7.1.6
+ran_against: Prysm 7.1.6 and Lodestar 1.23.0
 observe:
   - http: /eth/v1/beacon/states/head/validators?status=active_slashed&status=exited_slashed
     ports: {http: 5052}

@@ -5,7 +5,7 @@ about: >-
   the deprecated v1 route, and is unknown on a client that has removed it.
 source: https://ethereum.github.io/beacon-APIs/
 tried: live
-ran_against: Prysm 7.1.6
+ran_against: Prysm 7.1.6 and Lodestar 1.23.0
 protocol: {quorum: 2/3, recovery: 12 epochs, blocks: always}
 observe:
   - http: /eth/v1/beacon/headers/head
@@ -57,4 +57,8 @@ observe:
     ports: {http: 5052}
     every: 2s
     facts: {peers: "length(data[?state == 'connected'])"}
-    graphs: {peers: "data[?state == 'connected'].join('/p2p/', [last_seen_p2p_address || '', peer_id])"}
+    # The address may already end in the peer's ID.
+    graphs:
+      peers: >-
+        data[?state == 'connected'].[(contains(last_seen_p2p_address || '', '/p2p/') && last_seen_p2p_address)
+        || join('/p2p/', [last_seen_p2p_address || '', peer_id])][]

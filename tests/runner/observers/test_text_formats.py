@@ -2,7 +2,8 @@
 
 import pytest
 
-from runner.observers.commands import command, parse_output
+from runner.observers.client_output import parse_output
+from runner.observers.commands import command
 from runner.observers.logs import log
 from runner.observers.observer import InvalidResponse
 from runner.observers.prometheus import InvalidSelector, parse_selector, prometheus

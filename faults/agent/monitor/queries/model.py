@@ -29,6 +29,7 @@ SCHEMA_PENDING = f"{INVALID_CALL}the service's types are not loaded yet"
 """The outcome of a gRPC query that could connect, but has no request message yet."""
 NOT_SENT = "not sent: "
 """The prefix of the outcome of a query that is ``pending``, which is no evidence either."""
+_MAX_PARAMETER_BYTES = 4000  # a write below PIPE_BUF is atomic
 _MAX_HEIGHT_CHARS = 100  # characters
 
 
@@ -60,6 +61,13 @@ class NodeCommand:
     argv: tuple[str, ...]
     env: Mapping[str, str]
     cwd: str | None = None
+
+
+@dataclass(frozen=True)
+class ProgramQuery(NodeCommand):
+    """A request to a command that keeps running."""
+
+    parameters: tuple[bytes, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -206,6 +214,8 @@ class Entry:
         """Build the kind of query that the fields describe; HTTP by default. Raises Refused."""
         if described.get("pending"):  # says why the query cannot be sent until the runner amends it
             return PendingQuery(self.node, f"{NOT_SENT}{described['pending']}")
+        if described.get("persistent"):
+            return _read_program_query(self.node, described)
         if described.get("command") is not None:
             return read_command(self.node, described)
         if described.get("call") is not None:  # the number of a query that the runner executes itself
@@ -250,6 +260,20 @@ def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     if cwd is not None and not (isinstance(cwd, str) and os.path.isabs(cwd) and "\0" not in cwd):
         raise Refused(f"node {node}: 'cwd' must be an absolute path")
     return NodeCommand(node, tuple(map(str, argv)), dict(env), cwd)
+
+
+def _read_program_query(node: str, described: Mapping[str, Any]) -> Query:
+    command, post = read_command(node, described), described.get("post") or []
+    parameters = tuple(_as_word(item).encode() for item in (post if isinstance(post, list) else [post]))
+    if len(b" ".join(parameters)) > _MAX_PARAMETER_BYTES:
+        return PendingQuery(node, f"{NOT_SENT}'params' is longer than {_MAX_PARAMETER_BYTES} bytes")
+    return ProgramQuery(node, command.argv, {"PYTHONUNBUFFERED": "1", **command.env}, command.cwd, parameters)
+
+
+def _as_word(value: Any) -> str:
+    if isinstance(value, str) and value.isprintable() and value.split() == [value]:
+        return value
+    return json.dumps(value, separators=(",", ":")).replace(" ", "\\u0020")
 
 
 def _is_valid_variable(name: str, value: Any) -> bool:

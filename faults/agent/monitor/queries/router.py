@@ -15,10 +15,12 @@ from faults.agent.monitor.queries.model import (
     GrpcQuery,
     NodeCommand,
     PendingQuery,
+    ProgramQuery,
     Query,
     QueryResult,
     RunnerCall,
 )
+from faults.agent.monitor.queries.programs import Programs
 from faults.agent.monitor.queries.runner_calls import RunnerCalls
 from faults.agent.reply import Refused
 
@@ -31,6 +33,7 @@ class QueryRouter:
         self._grpc: HttpClient | None = None
         self._http = HttpClient(loop, nodes)
         self._commands = Commands(loop, nodes)
+        self._programs = Programs(loop, nodes)
 
     def ask(self, query: Query, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
         """Start a query. ``done`` receives the outcome, possibly before this returns.
@@ -38,6 +41,8 @@ class QueryRouter:
         A command is killed after ``timeout`` seconds. Otherwise the caller enforces the timeout with
         ``Exchange.expire``.
         """
+        if isinstance(query, ProgramQuery):
+            return self._programs.ask(query, timeout, done)
         if isinstance(query, NodeCommand):
             return self._commands.ask(query, timeout, done)
         if isinstance(query, RunnerCall):  # a gRPC call that the runner makes on the agent's behalf
@@ -85,6 +90,7 @@ class QueryRouter:
     def close(self) -> None:
         """Kill all commands and close all connections."""
         self._commands.close()
+        self._programs.close()
         self._http.close()
         if self._grpc is not None:
             self._grpc.close()
