@@ -296,9 +296,11 @@ class NodeTracker:
         main_candidate = _location(node).main if reason else _oldest(members)
         self._update_main(node, _main_process(node, members, main_candidate))
 
-        # Reapply the faults, except in the three cases that need no action.
+        # Reapply the faults, except in the cases that need no action.
         if not reason and not external_members:
             return  # the location is unchanged, and no process was started externally
+        if not reason and node.on_stop_exit:
+            return  # the hook of a graceful stop has not escaped the fault
         if node.forked and node.pid is not None and not external_members and not moved:
             return  # the agent just started this process, with its faults already applied
         is_faulted = self._timeline.concerns(node.name, moved=moved) and bool(members)
