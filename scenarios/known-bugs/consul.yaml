@@ -11,4 +11,5 @@ nodes:
         -retry-join=$n1.address, -retry-join=$n2.address, -retry-join=$n3.address, -retry-interval=2s, -dns-port=-1,
         -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=1}', -hcl, 'autopilot{cleanup_dead_servers=false}']
   ready: {port: 8500}
+  stop: {clean_codes: [0, 1]}    # a server that stops without leaving the cluster exits with 1
 recovery: 20s

@@ -16,6 +16,7 @@ nodes:
         nats-server-$version, --name, $name, --addr, 0.0.0.0, --port, '4222', --http_port, '8222', --jetstream, --store_dir, $data,
         --cluster_name, load, --cluster, 'nats://0.0.0.0:6222', --routes, $routes]
   ready: {port: 4222}
+  stop: {clean_codes: [0, 1]}    # NATS 2.9 and 2.10 exit with 1 on SIGTERM
 setup:
   - {run: [python3, ../nats/client.py, create], of: s1, after: start, within: 30s}
 workload:

@@ -66,7 +66,11 @@ class NoCrash(NodePredicate, name="no_crash"):
                 gaps[stop.node] = Gap(text, "set 'stop.timeout' in its group to 'stop_within' or more")
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
         failures = [
-            (crash.t, crash.node, f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote}")
+            (
+                crash.t,
+                crash.node,
+                f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote or _hint(crash)}",
+            )
             for crash in crashes
         ]
         for stop in slow:
@@ -112,6 +116,11 @@ class NoCrash(NodePredicate, name="no_crash"):
             # An earlier forced stop does not explain how a node stops.
             explained_by=(frozenset(),) if slow or any(crash.in_stop for crash in crashes) else (),
         )
+
+
+def _hint(crash: Crash) -> str:
+    is_plain_error = crash.in_stop and not crash.program and crash.code in (1, 255)
+    return "; if that code is normal, list it in 'stop.clean_codes'" * is_plain_error
 
 
 def _is_in_window(view: View, crash: Crash) -> bool:
