@@ -31,6 +31,7 @@ from runner.judge.host_stalls import HostStalls
 from runner.judge.incidents import incidents, stop_verdicts
 from runner.judge.observed.block_interval import Interval
 from runner.judge.observed.snapshot import Snapshot
+from runner.judge.optional_faults import required_proofs
 from runner.judge.outcome import caveats, conclude, gaps, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
@@ -145,7 +146,8 @@ def judge(
     if is_control_trial:
         scenario = replace(scenario, expect=control_expectations(scenario))
 
-    excuses = RunExcuses(index, proofs, HostStalls.of(index, unreported_s))
+    required = required_proofs(scenario, proofs)
+    excuses = RunExcuses(index, required, HostStalls.of(index, unreported_s))
     checks = standard_checks(replace(scenario, standard=frozenset(CHECKS)))
     looks_for_damage = scenario.format == 1 and stages and only is None
     history, cases, stop_conditions, peer_comparisons, damage = _evaluate_windows(
@@ -182,7 +184,8 @@ def judge(
     faults = tuple(proof.verdict(index.start) for proof in injected_proofs)
     stop_condition_problems = [condition.why_unknown for condition in stop_conditions]
     containers = container_failures(index.containers, scenario.network.deploy, index.zero)
-    outcome_inputs = index, expectations, faults, stop_condition_problems, unexcused(containers)
+    required_faults = [fault for fault in faults if fault.name in required]
+    outcome_inputs = index, expectations, required_faults, stop_condition_problems, unexcused(containers)
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
     recorded = (*incidents(index, history), *excused_incidents(containers))

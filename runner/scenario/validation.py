@@ -51,6 +51,8 @@ RESOLVED = "resolved"
 """The key under which a resolved scenario records its source file."""
 STANDARD = "standard"
 """The key in ``RESOLVED`` that lists the standard checks to apply, in place of the format's default."""
+OPTIONAL = "optional"
+"""The key in ``RESOLVED`` that lists the kinds of fault that need not trigger in a search's trial."""
 SEED_NAMES = "seed_names"
 """The key in ``RESOLVED`` that maps renamed steps to the names that seed their random choices."""
 
@@ -343,7 +345,7 @@ class Checker:
                     ],
                 },
                 **self.context.plugins.metadata(),
-                **{key: self.origin[key] for key in (STANDARD, SEED_NAMES) if key in self.origin},
+                **{key: self.origin[key] for key in (STANDARD, OPTIONAL, SEED_NAMES) if key in self.origin},
             },
         }
         return Scenario(

@@ -18,7 +18,7 @@ from runner.plan.planner import make
 from runner.predicates.service.available import Available
 from runner.scenario import load
 from runner.scenario.model import Scenario
-from runner.scenario.validation import RESOLVED, SEED_NAMES, STANDARD
+from runner.scenario.validation import OPTIONAL, RESOLVED, SEED_NAMES, STANDARD
 
 MISSING = "10%"
 """The gaps that a trial tolerates. Some faults silence a running node, as a stalled disk does."""
@@ -100,9 +100,11 @@ def plan_timeline(scenario: Scenario, timeline: Timeline, seed: int) -> tuple[Pl
         return None, error.problems[0].text
 
 
-def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
-    """Format the scenario of one trial."""
+def trial_text(scenario: Scenario, timeline: Timeline, seed: int, optional: Sequence[str] = ()) -> str:
+    """Format the scenario of one trial, in which the ``optional`` kinds of fault need not trigger."""
     document = with_timeline(scenario, timeline)
+    if optional:
+        document[RESOLVED][OPTIONAL] = list(optional)
     document["expect"] = [
         {**e, "missing": e.get("missing", MISSING)} if "always" in e else e for e in document["expect"]
     ]

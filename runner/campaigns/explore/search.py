@@ -42,7 +42,7 @@ from runner.campaigns.explore.schedule_queue import (
 from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
-from runner.campaigns.explore.trials import Interrupted, SearchError, Trial
+from runner.campaigns.explore.trials import AWAIT_SYNC, Interrupted, SearchError, Trial
 from runner.judge.early_result import is_proved
 from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
 from runner.records.run_directory import RunDirectory
@@ -330,7 +330,7 @@ class Search(Rechecker):
 
     def _is_long_enough(self, kind: str, trial: Trial) -> bool:
         """Return whether a fault without effect may be dropped. One that awaits a sync is first longer."""
-        if kind not in ("crash_point", "fsync") or self.pace.scale() == MAX_SCALE:
+        if kind not in AWAIT_SYNC or self.pace.scale() == MAX_SCALE:
             return True
         if kind not in self.space.stretches:
             self.space.stretches[kind] = MAX_SCALE // self.pace.scale()

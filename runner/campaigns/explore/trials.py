@@ -36,6 +36,7 @@ from runner.scenario.model import Scenario
 
 UNREPLICATED_S = 0.5
 """A fault may also lose the writes that were acknowledged this long before it."""
+AWAIT_SYNC = ("crash_point", "fsync")
 COMPLETED = ("plan", "decided")
 """How a trial ends if its timeline was finished, or its result was known early."""
 
@@ -246,7 +247,10 @@ class TrialRunner:
         file = self.folder / "schedules" / f"{number}.yaml"
         file.parent.mkdir(exist_ok=True)
         scenario = with_aged_volumes(self.scenario) if is_aged(schedule) else self.scenario
-        file.write_text(trial_text(scenario, self.space.timeline(schedule), self.seed), encoding="utf-8")
+        optional = AWAIT_SYNC if self.space.defaults else ()
+        file.write_text(
+            trial_text(scenario, self.space.timeline(schedule), self.seed, optional), encoding="utf-8"
+        )
         name = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
         early: EarlyEndMode = "unsafe" if any(load.find for load in scenario.workload) else "decided"
         options = RunOptions(

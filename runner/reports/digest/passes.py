@@ -63,6 +63,8 @@ def _duration(interval: Record) -> str:
 def _outcome(fault: Record) -> str:
     if fault["kind"] in _ACTIONS:
         return "completed"
+    if not fault.get("effective"):
+        return "never triggered"
     if fault.get("healed"):
         return "verified and healed"
     if fault["kind"] in _LASTING:
