@@ -16,7 +16,7 @@ from runner.judge.findings.finding import Answer
 from runner.judge.findings.spans import NEVER, Span, Spans
 from runner.judge.frame import Frame
 from runner.judge.host_stalls import HostStalls
-from runner.judge.observed.visibility import resolution_s
+from runner.judge.observed.visibility import exceeds_resolution, resolution_s
 from runner.judge.sample_results import EPSILON, SampleResult
 from runner.judge.signals import Period, Seen, Signal
 from runner.judge.window_rules import Reading, Recovers, Recovery, Throughout, keeps_recurring, recurs_until
@@ -84,7 +84,7 @@ class Evaluation:
         signal, worst = self.signal, self.worst()
         failed = signal.spans(Seen.FAILED)
         followed = self.window | Spans([(self.window[-1][1], signal.last_sample)])
-        assumed = signal.maybe_met(followed)
+        assumed = signal.maybe_met(followed) - (self._leak & self.frame.stalls.disruptions)
         assumed |= Spans((start + EPSILON, end - EPSILON) for start, end in self._unwatched)
         doubted = (failed.grow(0.0, self.frame.sample_s) & self.doubt).grow(-EPSILON, -EPSILON)
         assumed |= doubted if doubt_passes else NEVER
@@ -258,8 +258,13 @@ class Evaluation:
         return recovery.start is not None and not recovery.has_lasted and self.signal.awaits_proof
 
     def awaits_end_of_leak(self, t: float) -> bool:
-        """Return whether a leak must be watched at ``t``, to see whether it outlasts the other faults."""
-        return bool(self._leak) and t < self._followed_until
+        """Return whether a leak must be watched at ``t``, to see whether it outlasts its excuses."""
+        if not self._leak:
+            return False
+        frame = self.frame
+        doubt = times_of(frame.excuses, "doubt", "liveness") | times_of(frame.excuses, "delay", "liveness")
+        certain_s = (self._leak - doubt - frame.others.active).total - frame.sample_s
+        return t < self._followed_until or not exceeds_resolution(certain_s, frame.sample_s)
 
     def _awaits_end(self, last: Period, t: float) -> bool:
         """Return whether something began in the window that is a failure only if it lasts."""

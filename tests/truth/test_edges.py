@@ -6,7 +6,7 @@ from math import inf
 import pytest
 
 from tests.truth.edges.properties import simulate
-from tests.truth.edges.scripts import NODES, Script
+from tests.truth.edges.scripts import NODES, Fault, Script
 from tests.truth.properties import INDECISIVE
 from tests.truth.tally import edge_seeds
 
@@ -26,6 +26,22 @@ CASES = {
         {"topic": "change", "step": "roll", "node": "n3", "at": 9.5},
         {"during", "after", "always"},
     ),
+    "change in the poll across the steady state": (
+        {"topic": "change", "at": 0.02, "zero": 3.02, "poll_s": SLOW, "seed": 1},
+        {"always"},
+    ),
+    "first response after the connections were read": (
+        {"topic": "isolation", "step": "roll", "poll_s": SLOW, "boot_s": 0.35},
+        set(),
+    ),
+    **{
+        f"leak with a stall from {start} s": (
+            {"topic": "leak", "gauge": "memory", "at": at, "size": 40, "stall": (start, start + 1.9)}
+            | {"later": Fault("later", "link", "n2", 15, 17)},
+            {"always", "after"},
+        )
+        for at, start in ((7.0, 8.2), (2.0, 10.8))
+    },
     "back-off": ({"step": "restart", "back_off_s": 40.0}, set()),
     "late host": ({"step": "pause", "lag_s": 1.5, "seed": 4}, set()),
     **{f"poll across a wipe {n}": ({"step": "wipe", "poll_s": SLOW, "seed": n}, set()) for n in range(3)},

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from math import inf
 from typing import TYPE_CHECKING
 
@@ -12,6 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from runner.judge.decision.instant import Instant
+    from runner.judge.observed.snapshot import Snapshot
 
 
 def owes_no_response(view: Instant, node: str) -> Spans:
@@ -38,6 +40,17 @@ def progress_exemptions(view: Instant, since: float) -> dict[str, Spans]:
 def owes_readiness(view: Instant, node: str) -> bool:
     """Return whether a running node's readiness check must have passed by now."""
     return view.has_deadline or view.now.nodes[node].grace == "none"
+
+
+def when_connections_were_read(view: Instant) -> Snapshot:
+    """Return the sample as of its start. A node whose first response came later owed no connection yet."""
+    now, states = view.now, view.memory.states
+    starting = {
+        node: now.nodes[node]._replace(status="starting")
+        for node in (states.unsettled(now.t, now.t) if now.took_s and not view.has_deadline else ())
+        if any(start.responded == now.t < start.grace_end for start in states.starts(node))
+    }
+    return replace(now, nodes={**now.nodes, **starting}) if starting else now
 
 
 def owes_message(view: Instant, node: str, sent: float) -> bool:

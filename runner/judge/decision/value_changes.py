@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from runner.judge.decision.view import View
     from runner.judge.observed.placement import Process
 
+STEADY_SAMPLE_S = 0.002
+"""The sample that shows the steady state ends as the timeline begins, apart from rounding."""
+
 
 class ValueChange(NamedTuple):
     """A change, with the reason if it may not be the window's."""
@@ -32,11 +35,9 @@ class ValueChanges:
 
     def __iter__(self) -> Iterator[ValueChange]:
         view = self._view
-        opening = (
-            view.last_before(self._node, view.since, self._fact)
-            if view.phase in ("during", "after")
-            else view.since
-        )
+        edge = view.since + STEADY_SAMPLE_S * (view.phase == "always")
+        has_edge = view.phase in ("always", "during", "after")
+        opening = min(view.since, view.last_before(self._node, edge, self._fact)) if has_edge else view.since
         baseline_date, is_opening_excused = self._baseline_date(opening)
         processes = self._claimed.new_processes
         for process, following in zip(processes, [*processes[1:], None], strict=False):

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from runner.judge.decision import observations, time_alignment
 from runner.judge.decision.baselines import graph_baseline
+from runner.judge.decision.duties import when_connections_were_read
 from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import names
 from runner.judge.observed.graph_algorithms import Edges
@@ -64,6 +65,8 @@ def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) ->
     This applies only if the graph comes from peer lists, and the peers listed each other before the faults.
     An observed graph is examined again only if it has unattributed connections.
     """
+    if graph in ("overlay", "sockets") and (earlier := when_connections_were_read(view)) is not view.now:
+        view = replace(view, now=earlier)
     evidence = examine(view)
     if view.now.unattributed and graph in ("overlay", "sockets"):
         return _despite_unattributed(view, graph, evidence, examine)
