@@ -156,7 +156,9 @@ def _with_defect(script: Script, rng: Random) -> Script:
     if script.topic == "leak":
         return replace(script, size=rng.choice((4, 20, 40)), rise_s=rng.choice((0.001, 0.001, 3, 8)))
     if script.topic == "tail":
-        return replace(script, size=rng.choice((0.15, 0.6, 1.0)), one_in=rng.choice((3, 5, 7, 11)))
+        part, slow_share = rng.uniform(0.25, 1), rng.uniform(0.03, 0.16)
+        at, one_in = script.heal - part * script.fault_s, round(part / slow_share)
+        return replace(script, at=at, size=rng.choice((0.15, 0.5, 0.5, 1.0)), one_in=one_in)
     if script.topic == "refusal" and not script.is_standard and rng.random() < 0.25:
         return replace(script, at=-script.zero)
     if script.topic == "halt" and script.has_during and rng.random() < 0.6:

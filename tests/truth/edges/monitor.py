@@ -60,7 +60,7 @@ class Monitors:
 
     def sample(self, nodes: tuple[str, ...], at: float) -> dict[str, Any]:
         """Return the ``sample`` event of the host of some nodes."""
-        fields = "answers", "bodies", "stamps", "asked", "sent", "processes", "born"
+        fields = "answers", "bodies", "stamps", "dispatched", "asked", "sent", "processes", "born"
         sample: dict[str, Any] = {"event": "sample", "at": at, "took_s": 0.0, **{name: {} for name in fields}}
         t = at - self._script.zero
         changed = [node for node in nodes if self._scan(node, t, sample)]
@@ -128,6 +128,6 @@ class Monitors:
             sample["asked"][key] = poll.height
         if poll.body is not None and (poll.height is not None or poll.body != self._bodies.get(key)):
             sample["bodies"][key] = self._bodies[key] = poll.body
-            sample["stamps"][key] = zero + poll.answered
+            sample["dispatched"][key], sample["stamps"][key] = zero + poll.sent, zero + poll.answered
         if (query["node"], query["path"], poll.outcome) == (self._script.node, "/facts", True):
             self.responses.append(poll)
