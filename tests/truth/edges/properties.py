@@ -84,8 +84,10 @@ def _wrong_results(run: Run) -> Iterator[tuple[str, str]]:
             yield FALSE_VIOLATED, f"{script.topic} / {script.step} / fault: disproved"
 
 
-def _is_fully_observed(script: Script) -> bool:
-    return script.every_s == ROUND_S and script.lag_s < 2
+def _is_decidable(script: Script) -> bool:
+    """Return whether the run is fully observed, and no slow stop used up most of its fault."""
+    is_unverified = script.step == "drain" and script.outages["n3"].exited > BEGIN + script.fault_s / 2
+    return script.every_s == ROUND_S and script.lag_s < 2 and not is_unverified
 
 
 def _wrong_verdict(run: Run, result: ExpectationVerdict) -> str | None:
@@ -96,7 +98,7 @@ def _wrong_verdict(run: Run, result: ExpectationVerdict) -> str | None:
         return {(False, "held"): FALSE_HELD, (True, "violated"): FALSE_VIOLATED}.get((truth, result.verdict))
     is_plain = not script.is_disturbed and (script.is_healthy or (truth is False and script.topic in SAFETY))
     is_plain |= truth is False and script.topic == "leak"
-    return INDECISIVE if is_plain and _is_fully_observed(script) else None
+    return INDECISIVE if is_plain and _is_decidable(script) else None
 
 
 def _wrong_figure(script: Script, result: ExpectationVerdict) -> str | None:
@@ -115,9 +117,7 @@ def _falls_between_windows(run: Run) -> bool:
     if always.verdict != "violated" or script.at < BEGIN + COMMAND_S:
         return False
     seen_by = min(seen_between(script, run.responses)[1], (always.failed_s or inf) + CLOSES_S)
-    failing = (
-        ("violated",) if _is_fully_observed(script) and not script.is_disturbed else ("violated", "unknown")
-    )
+    failing = ("violated",) if _is_decidable(script) and not script.is_disturbed else ("violated", "unknown")
     return seen_by < script.closes - COMMAND_S and not any(one.verdict in failing for one in own)
 
 
