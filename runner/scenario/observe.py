@@ -46,6 +46,10 @@ DEVNET = Observe(
     "devnet", preset="devnet", protocol=Protocol(quorum="2/3", recovery=Duration(15), blocks="always")
 )
 """The default observer of the built-in network."""
+_WITHDRAWN_FACTS = {
+    name: {"verified": "add the preset 'spacemesh-metrics' to 'observe', or use 'head' to compare hashes"}
+    for name in ("spacemesh", "spacemesh-grpc")
+}
 
 
 @dataclass(frozen=True)
@@ -289,6 +293,7 @@ def _read_preset_item(
     for query in queries:
         if query.command:
             _record_program(query, loc, context)
+    context.withdrawn_facts |= _WITHDRAWN_FACTS.get(use, {})
     overrides = _to_observe(fields, raw={})
     return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
 

@@ -63,6 +63,8 @@ class Context:
     fact_types: Mapping[str, FactType] = field(default_factory=dict, kw_only=True)
     graphs: frozenset[str] = field(default=frozenset(), kw_only=True)
     """The names of the reported graphs."""
+    withdrawn_facts: dict[str, str] = field(default_factory=dict, kw_only=True)
+    """A fact that a preset in use had in an earlier release → what to use instead."""
     folder: Path = Path()
     """The base of relative paths."""
     hosts: Mapping[str, Sequence[str]] | None = None

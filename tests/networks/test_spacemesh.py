@@ -120,7 +120,7 @@ def test_preset_reports_no_chain_facts_before_the_first_real_layer():
     assert {facts["layer"] for facts in early} >= set(range(10))
     for facts in early:
         assert facts["synced"] is False
-        assert not facts.keys() & {"height", "head", "verified", "state"}
+        assert not facts.keys() & {"height", "head", "state"}
 
 
 @pytest.mark.quick
@@ -131,4 +131,3 @@ def test_the_head_fact_follows_the_applied_layer_when_the_verified_status_is_stu
     number, digest = facts["head"]
     assert number == facts["height"] == last["v2"]["appliedLayer"]
     assert digest[:10] == next(one["consensusHash"] for one in last["layers"] if one["number"] == number)
-    assert facts["verified"] == facts["head"]

@@ -26,12 +26,9 @@ observe:
     every: 1s
     ports: {public: 9092}
     facts:
-      # The genesis layer has the placeholder hash rxNJ…. The status is ignored, because VERIFIED can stop advancing.
+      # The genesis layer has the placeholder hash rxNJ…. The status VERIFIED is ignored: see spacemesh-metrics.
       started: "layers && !starts_with((layers[?cumulative_state_hash] | [0].cumulative_state_hash) || '', 'rxNJufX5oaag')"
       head:
-        each: "layers[?cumulative_state_hash && !starts_with(cumulative_state_hash, 'rxNJufX5oaag')]"
-        point: [number, base64_to_hex(cumulative_state_hash)]
-      verified:
         each: "layers[?cumulative_state_hash && !starts_with(cumulative_state_hash, 'rxNJufX5oaag')]"
         point: [number, base64_to_hex(cumulative_state_hash)]
       state: {each: "layers[?state_hash]", point: [number, base64_to_hex(state_hash)]}

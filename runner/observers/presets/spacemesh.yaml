@@ -1,6 +1,6 @@
 about: >-
   go-spacemesh 1.7, through its JSON gateway (api.grpc-json-listener). 'height' is the last applied layer, and 'layer'
-  is the current layer by the node's clock. 'head' (also named 'verified') has the consensus hash and 'state' the state
+  is the current layer by the node's clock. 'head' has the consensus hash and 'state' the state
   hash, both in hexadecimal; neither is final. Until the first real layer, 'synced' is false and there is no 'height'.
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1)
 tried: live
@@ -26,12 +26,9 @@ observe:
     every: 1s
     ports: {json: 9094}
     facts:
-      # The genesis layer has the placeholder hash rxNJ…. The status is ignored, because VERIFIED can stop advancing.
+      # The genesis layer has the placeholder hash rxNJ…. The status VERIFIED is ignored: see spacemesh-metrics.
       started: "layers && !starts_with((layers[?cumulativeStateHash] | [0].cumulativeStateHash) || '', 'rxNJufX5oaag')"
       head:
-        each: "layers[?cumulativeStateHash && !starts_with(cumulativeStateHash, 'rxNJufX5oaag')]"
-        point: [number, base64_to_hex(cumulativeStateHash)]
-      verified:
         each: "layers[?cumulativeStateHash && !starts_with(cumulativeStateHash, 'rxNJufX5oaag')]"
         point: [number, base64_to_hex(cumulativeStateHash)]
       state: {each: "layers[?stateHash]", point: [number, base64_to_hex(stateHash)]}

@@ -1,0 +1,35 @@
+"""The verified layer, which only go-spacemesh's metrics report."""
+
+import pytest
+
+from runner.observers.prometheus import prometheus
+from runner.scenario import load
+from runner.scenario.observe import preset
+
+pytestmark = pytest.mark.quick
+STORED = "resolved: {file: s.yaml, folder: /trial, home: /trial, parameters: {}}\n"
+METRICS = """# TYPE spacemesh_tortoise_state_layers gauge
+spacemesh_tortoise_state_layers{kind="evicted"} 0
+spacemesh_tortoise_state_layers{kind="last"} 56
+spacemesh_tortoise_state_layers{kind="processed"} 56
+spacemesh_tortoise_state_layers{kind="verified"} 54
+"""
+
+
+def test_the_preset_reads_the_verified_layer_from_a_real_response():
+    (query,) = preset("spacemesh-metrics").queries
+    assert prometheus("/metrics", 1, query.facts).reading(METRICS).facts == {"verified": 54, "finalized": 54}
+
+
+def scenario(observe, condition):
+    network = f"{{driver: local, nodes: {{count: 2, run: [x]}}, observe: {observe}}}"
+    return f"seatrial: 1\nnetwork: {network}\nexpect: [{{always: {condition}}}]\n"
+
+
+@pytest.mark.parametrize("api", ["spacemesh", "spacemesh-grpc"])
+@pytest.mark.parametrize("condition", ["{progress: verified}", "{agree: verified}", "verified > 3"])
+def test_verified_needs_the_metrics_except_in_a_stored_run(api, condition):
+    (problem,) = load(scenario(api, condition)).problems
+    assert "spacemesh-metrics" in str(problem)
+    assert not load(scenario(f"[{api}, spacemesh-metrics]", condition)).problems
+    assert not load(scenario(api, condition) + STORED).problems
