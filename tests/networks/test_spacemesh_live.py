@@ -3,10 +3,12 @@
 import base64
 import json
 import runpy
+import shutil
 import tarfile
 from pathlib import Path
 
 import pytest
+import yaml
 
 from runner.campaigns.gate.gate_file import read_gate
 from runner.cli.main import main
@@ -51,12 +53,16 @@ def failed_nodes(tmp_path):
     """A real run, in which the survivors stall at layer 14 and then apply five layers 0.5 s apart."""
     with tarfile.open(Path(__file__).with_name("spacemesh_runs.tar.xz")) as archive:
         archive.extractall(tmp_path, filter="data")
+    network_file = shutil.copytree(LIVE, tmp_path / "live") / "network.yaml"
+    network = yaml.safe_load(network_file.read_text()) | {"observe": "spacemesh"}
+    del network["workload"]  # this recording has neither transactions nor metrics
+    network_file.write_text(yaml.safe_dump(network))
     return tmp_path / "failed-nodes"
 
 
 def judge(run, capsys):
     with pytest.raises(SystemExit) as ended:
-        main(["judge", str(run), "--json", "--scenario", str(LIVE / "failed-nodes.yaml")])
+        main(["judge", str(run), "--json", "--scenario", str(run.parent / "live" / f"{run.name}.yaml")])
     return ended.value.code, {one["name"]: one for one in json.loads(capsys.readouterr().out)["expectations"]}
 
 
@@ -81,7 +87,7 @@ def test_surviving_nodes_that_catch_up_on_different_chains_are_reported_as_a_for
 
 
 def test_the_gate_runs_each_scenario_twice():
-    gate = read_gate(LIVE / "gate.yaml").gate
+    gate = read_gate(LIVE / "gate.yaml", allow_exec=True).gate
     assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(EXPECTED, 2)
 
 
