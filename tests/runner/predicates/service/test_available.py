@@ -240,7 +240,7 @@ def test_halt_until_the_end_of_the_only_fault_is_unknown_although_the_fault_is_s
 def test_a_short_outage_until_the_end_of_a_restart_holds_because_no_restart_is_longer():
     world = World(list(N), facts=lambda t, node: {"height": int(2 * (t - min(max(t - 15, 0), 4)))})
     journal = Journal(world, until=35.0).kill(15, 19, ["n5"])
-    journal.extra[0]["kind"] = "restart"
+    journal.extra[0] |= {"kind": "restart", "claims": ["restarted"]}
     assert result(journal, {"within": "5s", "fact": "height"}).verdict == "held"
 
 
