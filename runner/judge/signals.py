@@ -83,6 +83,8 @@ class Signal:
             periods[-1].end, periods[-1].finding = max(end, periods[-1].end), finding
         else:
             periods.append(Period(seen, start, end, finding))
+        if self.leak and seen is Seen.FAILED and finding.excess:  # the passes between its failures were none
+            self.leak = min(self.leak[0], periods[-1].start), t
         if seen is Seen.FAILED or follows_gap:
             self._streak = None
         if seen is Seen.MET:

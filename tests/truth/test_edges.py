@@ -5,9 +5,9 @@ from math import inf
 
 import pytest
 
-from tests.truth.edges.properties import simulate
-from tests.truth.edges.scripts import NODES, Fault, Script
-from tests.truth.properties import INDECISIVE
+from tests.truth.edges.properties import broken_properties, simulate
+from tests.truth.edges.scripts import NODES, Fault, Script, Spells
+from tests.truth.properties import INDECISIVE, WORSE_IS_BETTER
 from tests.truth.tally import edge_seeds
 
 FAST, SLOW = dict.fromkeys(NODES, 0.004), dict.fromkeys(NODES, 0.44)
@@ -42,6 +42,11 @@ CASES = {
         )
         for at, start in ((7.0, 8.2), (2.0, 10.8))
     },
+    "leak beneath recurring peaks": (
+        {"topic": "leak", "gauge": "memory", "at": 12.0, "size": 40, "spells": Spells(-7, 1.7, 0.55, inf)}
+        | {"later": Fault("later", "link", "n2", 9, 11), "zero": 4.4},
+        {"always", "after"},
+    ),
     "back-off": ({"step": "restart", "back_off_s": 40.0}, set()),
     "late host": ({"step": "pause", "lag_s": 1.5, "seed": 4}, set()),
     **{f"poll across a wipe {n}": ({"step": "wipe", "poll_s": SLOW, "seed": n}, set()) for n in range(3)},
@@ -69,6 +74,12 @@ def test_the_extra_poll_at_a_restart_does_not_shorten_the_stated_interval():
 def test_a_crash_is_dated_by_its_own_time():
     always, *_ = simulate(replace(BASE, topic="crash", at=4.17)).verdict.expectations
     assert always.failed_s == pytest.approx(4.17)
+
+
+def test_a_better_verdict_of_a_larger_leak_is_reported():
+    small = replace(BASE, topic="leak", gauge="memory", at=2.0, size=1)
+    misjudged = simulate(replace(small, size=40))._replace(script=small)
+    assert WORSE_IS_BETTER in dict(broken_properties(misjudged))
 
 
 def test_random_runs_give_no_wrong_result():
