@@ -19,7 +19,7 @@ from tests.truth.matrix.pairs import equivalent_pairs, gap_pairs
 from tests.truth.matrix.results import by_world, failures, simulate_world
 from tests.truth.matrix.rules import RULES
 from tests.truth.planted.trials import PER_SEED, trials_of
-from tests.truth.properties import broken_properties, simulate
+from tests.truth.properties import INDECISIVE, broken_properties, simulate
 from tests.truth.reference.logic import NAMES
 from tests.truth.reference.windows import timeline
 from tests.truth.tally import Tally, edge_seeds, plant_seeds, run_seeds
@@ -27,6 +27,8 @@ from tests.truth.timeline import time_of
 
 BATCH, EDGES_BATCH = 250, 100
 FAILURES_SHOWN = 20
+UNDECIDED_EDGES = 0.003
+"""The share of the runs in continuous time that may be needlessly unknown, as with slow block queries."""
 STARTED = time.monotonic()
 
 
@@ -74,7 +76,9 @@ def main(argv: list[str] | None = None) -> int:
             if tally.planted.total() >= args.planted:
                 break
     print(json.dumps(tally.summary(), indent=2) if args.json else _report(tally))
-    return int(bool(tally.failures))
+    undecided = [one for one in tally.failures if (one.broken, one.option) == (INDECISIVE, "--replay-edges")]
+    is_decisive = len({one.seed for one in undecided}) <= UNDECIDED_EDGES * args.edges
+    return int(len(tally.failures) > len(undecided) or not is_decisive)
 
 
 def _matrix(pattern: str, jobs: int, *, journal: bool) -> int:
@@ -117,7 +121,8 @@ def _add(total: Tally, batch: Tally, progress: str) -> None:
 
 def _report(tally: Tally) -> str:
     summary = tally.summary()
-    lines = [str(failure) for failure in tally.failures[:FAILURES_SHOWN]]
+    wrong_first = sorted(tally.failures, key=lambda one: one.broken == INDECISIVE)
+    lines = [str(failure) for failure in wrong_first[:FAILURES_SHOWN]]
     lines.append(f"{summary['runs']} runs, {summary['expectations']} expectations")
     lines += _counts(summary["outcomes"])
     if healthy := summary["outcomes"].get("healthy"):

@@ -47,6 +47,11 @@ CASES = {
         | {"later": Fault("later", "link", "n2", 9, 11), "zero": 4.4},
         {"always", "after"},
     ),
+    "peak in a slow poll before the fault": (
+        {"topic": "leak", "gauge": "x", "spells": Spells(0.1, 9, 0.85, 1), "zero": 4.35}
+        | {"poll_s": FAST | {"n2": 0.8}},
+        set(),
+    ),
     "back-off": ({"step": "restart", "back_off_s": 40.0}, set()),
     "late host": ({"step": "pause", "lag_s": 1.5, "seed": 4}, set()),
     **{f"poll across a wipe {n}": ({"step": "wipe", "poll_s": SLOW, "seed": n}, set()) for n in range(3)},

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from runner.judge.decision.instant import Instant
+from runner.judge.decision.time_alignment import polled_at
 from runner.judge.observed.snapshot import GraphBaseline
 
 
@@ -33,3 +34,8 @@ def graph_baseline(view: Instant) -> GraphBaseline | None:
 def fault_starts(view: Instant, until: float) -> list[float]:
     """Return the start of the window's own fault, and those of later faults up to ``until``, in order."""
     return [view.begun, *(start for start, _ in view.memory.faults if view.begun < start <= until)]
+
+
+def belongs_to_baseline(view: Instant, node: str, fact: str) -> bool:
+    """Return whether the first fault has begun, but a node's value was requested before it."""
+    return polled_at(view.memory, node, fact, view.now.t) < view.memory.first_fault <= view.now.t

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 from faults.bounds import format_amount, threshold
 from faults.fields import Bound, Relative, Targets
 from runner.judge.decision import relations
-from runner.judge.decision.baselines import graph_baseline
+from runner.judge.decision.baselines import belongs_to_baseline, graph_baseline
 from runner.judge.decision.counters import is_position
 from runner.judge.findings.evidence import (
     Coverage,
@@ -117,6 +117,11 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
     else:
         before = {node: baseline_of(view, node, bound) for node in nodes if is_relative}
         results = {node: examine_fact(view, node, bound) for node in nodes}
+        results |= {
+            node: ((Observed.PENDING, "was last polled before the first fault"), 0.0)
+            for node in before
+            if results[node][0][0] is Observed.MISMATCH and belongs_to_baseline(view, node, bound.fact)
+        }
         # Facts from log lines can also show a violation between two samples. That does not work for a share
         # such as 'exactly 1', which counts the nodes at one instant.
         if view.memory.logged and not parse_share(share).is_capped:

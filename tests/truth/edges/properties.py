@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from math import inf
 from typing import NamedTuple
 
@@ -57,6 +58,8 @@ def simulate(script: Script) -> Run:
     verdict = judge(
         scenario, journal, stages=script.topic == "halt" and script.has_during and not script.is_standard
     )
+    stated = (limit.interval_s or 0.0 for one in verdict.expectations for limit in one.progress_limits)
+    script = replace(script, stated_block_s=max(stated, default=0.0))
     return Run(script, journal, recorder.monitors.responses, recorder.store.accepted, verdict)
 
 

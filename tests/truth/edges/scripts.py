@@ -80,6 +80,8 @@ class Script:
     roll_s: float = 4.0
     within_s: float = 5.0
     block_s: float = 1.0
+    stated_block_s: float = 0.0
+    """The block interval that the verdict states, which polling can make up to one poll too long."""
     gauge: str = ""
     rate: int = 0
     spells: Spells | None = None

@@ -84,7 +84,7 @@ def _notice_s(script: Script) -> float:
     if script.topic in SERVICE:
         return 3 * AVERAGED_REQUESTS / script.rate + script.size
     if script.topic in ("halt", "lag"):
-        return 3 * max(1.0, script.every_s)
+        return 3 * max(1.0, script.every_s, min(script.stated_block_s, script.block_s + blur_s(script)))
     return 0.0
 
 
