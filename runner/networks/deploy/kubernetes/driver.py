@@ -158,8 +158,10 @@ class DeployedPods(KubernetesDriver):
         pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
         if pod is None or pod["metadata"]["uid"] != self._pod_of(node).uid:
             return "its pod was not recreated"
-        if self._has_started_image(node, pod) and stopped_id not in pods.read(pod).containers.values():
-            return ""
+        containers = pods.read(pod).containers
+        if self._has_started_image(node, pod) and stopped_id not in containers.values():
+            # An older status may show the back-off of the held image, for which the pod would be deleted.
+            return "" if containers == self._pod_of(node).containers else "the watch of its pod lags behind"
         if (
             (problem := obstacle(pod))
             and problem.final
@@ -261,7 +263,8 @@ class DeployedPods(KubernetesDriver):
         try:
             item = self._current_pod(node)
             pod, statuses = pods.read(item), item["status"].get("containerStatuses", ())
-            would_back_off = any(status.get("restartCount") for status in statuses)
+            # The first back-off lasts 10 s, in which a pod is rarely replaced.
+            would_back_off = any(status.get("restartCount", 0) > 1 for status in statuses)
             if replaces_pod or (would_back_off and pod.is_replaceable and not pod.keeps_data):
                 self.installation.namespace.save_logs(item, self.installation.logs / f"{node}.log")
                 self._cluster.renew(pod.name, self._namespace)
@@ -337,8 +340,12 @@ class DeployedPods(KubernetesDriver):
         elif event["event"] == "replace":
             self._replacing.discard(node)
             # Handle a move to another host, which was put off during the replacement.
-            threading.Thread(target=self._pod_changed, args=(node, self._pod_of(node)), daemon=True).start()
+            threading.Thread(target=self._follow_move, args=(node,), daemon=True).start()
         super()._handle_event(event)
+
+    def _follow_move(self, node: str) -> None:
+        if (pod := self._pod_of(node)).host != self.link.host_of(node):
+            self._pod_changed(node, pod)
 
     def _version_of(self, node: str) -> str | None:
         return self._versions.get(node) or group_of(self.network, node).version
