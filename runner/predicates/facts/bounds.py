@@ -131,6 +131,9 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         outcome is Observed.GAP and view.fact(node, bound.fact) is not None
         for node, ((outcome, _), _) in results.items()
     )
+    outcomes = {outcome for (outcome, _), _ in results.values()}
+    failure = Observed.MATCH if view.negated else Observed.MISMATCH
+    is_only_silent = failure not in outcomes and any(node.name in results for node in view.now.unresponsive)
     evidence = Evidence(
         summary=str(bound),
         nodes={node: outcome for node, (outcome, _) in results.items()},
@@ -139,7 +142,7 @@ def _examine_each_node(view: View, bound: Bound, nodes: tuple[str, ...], share: 
         caveats=(OLD_DEPTH,) if bound.fact in DEPTHS and not view.memory.has_final_audit else (),
         distance=max((distance for _, distance in results.values()), default=0.0),
         unit=number.unit if number else "",
-        is_leak=_limits_an_amount(view, bound),
+        is_leak=_limits_an_amount(view, bound) and not is_only_silent,
     )
     if evidence.is_leak and bound.fact in PER_CONNECTION and view.memory.is_built_in(bound.fact):
         evidence = _without_own_connections(view, bound, evidence, before)

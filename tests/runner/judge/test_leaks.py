@@ -114,3 +114,26 @@ def test_a_leak_that_begins_just_before_a_later_fault_is_followed_past_it():
 def test_a_leak_that_prevents_a_recovery_is_followed_past_a_stall_and_a_later_fault():
     journal = stall(run(high((9, 99))), 10.5, 12.5).split(13, 14.5, SIDES, "later")
     assert result(journal, BOUNDS[0], within="5s", hold="1s").verdict == "violated"
+
+
+def test_a_node_that_a_later_step_restarts_has_no_leak():
+    world = World(
+        NODES,
+        lambda t, node: "refused" if node == "n2" and 15 < t < 50 else chain(t),
+        resources=lambda t, node: [0, 0, 0] if node == "n2" and 15 < t < 50 else [2**20, 10, 10],
+    )
+    journal = Journal(world, 70).split(8, 10, SIDES)
+    journal.step("later", "restart", 15, 15, targets=["n2"], claims=("restarted",))
+    journal.add(
+        "model",
+        15,
+        state={},
+        events=[{"do": "restart", "nodes": ["n2"]}],
+        asked=15,
+        at=15,
+        done=15,
+        key="later",
+    )
+    journal.add("exited", 15.01, node="n2", pid=7, code=None, expected=True)
+    journal.add("started", 49.9, node="n2", pid=8, why="supervisor")
+    assert result(journal, BOUNDS[0]).verdict == result(journal, "up").verdict != "violated"
