@@ -6,6 +6,7 @@ import select
 import statistics
 import tempfile
 import time
+from collections import defaultdict
 
 from faults.agent.kernel.syscalls import pidfd_open
 from tests.builders.agent_client import Agent, node
@@ -17,7 +18,7 @@ DISK = {"bytes": 16 << 20, "slow": True}
 
 def measure(count: int, rounds: int) -> dict[str, list[float]]:
     """Return the delays in milliseconds with ``count`` targets."""
-    delays: dict[str, list[float]] = {what: [] for what in STATUSES}
+    delays: dict[str, list[float]] = defaultdict(list)
     names = [f"n{i}" for i in range(count)]
     with tempfile.TemporaryDirectory() as folder, Agent() as agent:
         agent.ask("create", nodes=[node(name, data=f"{folder}/{name}", disk=DISK) for name in names])
@@ -27,12 +28,14 @@ def measure(count: int, rounds: int) -> dict[str, list[float]]:
             inner = {agent.event("started", node=name)["pid"] for name in names}
             pidfds = [pidfd_open(pid) for pid in descendants(agent.process.pid) if inner_pid(pid) in inner]
             due = time.monotonic() + 0.1
-            change = {"at": due, "state": {"status": dict.fromkeys(names, status)}}
+            change = {"at": due, "key": "down", "state": {"status": dict.fromkeys(names, status)}}
             agent.ask("reconcile", generation=2 * turn, changes=[change])
             for pidfd in pidfds:
                 assert select.select([pidfd], [], [], 30)[0], "a node did not exit"
                 os.close(pidfd)
-            delays[what].append(1000 * (time.monotonic() - due))
+            delays[f"{what}, until the exits"].append(1000 * (time.monotonic() - due))
+            began = agent.event("began", key="down")
+            delays[f"{what}, sending the signals"].append(1000 * (began["done"] - began["at"]))
             agent.change(2 * turn + 1)
     return delays
 

@@ -123,7 +123,7 @@ class Net:
         lines = run(self.switch, "ip", "-o", "link", "show").splitlines()
         self._links = {x.split(":")[1].split("@")[0].strip(): int(x.split(":")[0]) for x in lines}
         locations = {
-            n: SimpleNamespace(is_discovered=False, aliases=(), others=(), addresses=(ip,))
+            n: SimpleNamespace(is_discovered=False, aliases=(), others=(), addresses=(ip,), ports={})
             for n, ip in ADDRESSES.items()
         }
         self.nodes: dict[str, Any] = {n: SimpleNamespace(name=n, location=p) for n, p in locations.items()}
@@ -183,7 +183,7 @@ class Checks:
         self.sender = self.net.socket("a", socket.SOCK_DGRAM, PORT)
         self.receiver = self.net.socket("b", socket.SOCK_DGRAM, PORT)
 
-    def hold(self, *shaped: tuple[str, str, dict[str, float]]) -> list[str]:
+    def hold(self, *shaped: tuple[str, str, dict[str, Any]]) -> list[str]:
         """Apply these conditions and return the problems."""
         state = {
             "blocks": [["a"], ["b"]],
@@ -237,6 +237,9 @@ class Checks:
         for name, (condition, how) in cases.items():
             problems = self.hold(("a", "b", condition)) if condition else []
             found[name] = {"problems": problems, **self.calm(condition, lambda how=how: self.measure(**how))}
+        for name, port in (("at_port", PORT), ("at_other_port", PORT + 100)):
+            problems = self.hold(("a", "b", {"at_ports": [[[port], {"loss": 0.5}]]}))
+            found[name] = {"problems": problems, **self.measure(100)}
         problems = self.hold(("a", "b", {"loss": 0.5}), ("b", "a", {"delay_s": 0.03}))
         found["two_links"] = {"problems": problems, **self.calm({"loss": 0.5}, lambda: self.measure(500))}
         found["two_links"]["back"] = self.calm(

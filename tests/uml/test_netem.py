@@ -46,6 +46,10 @@ def test_packets_arrive_intact_and_without_delay_if_no_link_condition_is_set(
     assert plain["median"] < 0.005
 
 
+def test_only_the_given_port_is_shaped(conditions: dict[str, Any]) -> None:
+    assert 0 < conditions["at_port"]["arrived"] < conditions["at_other_port"]["arrived"] == 100
+
+
 def test_measured_delay_matches_the_configured_value(conditions: dict[str, Any]) -> None:
     seen = conditions["delay"]
     assert seen["arrived"] == seen["sent"]
