@@ -33,6 +33,7 @@ MOMENT = (
     rf"(?:{DURATION}|(?:next [a-z]+|[a-z]+ \d+|end of {NAME}(?:\.\d+)?|{NAME}(?:\.\d+)?)"
     rf"(?: [+-] {DURATION})?)"
 )
+_ANY_AMOUNT = r"any [1-9][0-9]{0,5}%?"
 AMOUNT = rf"(?:\d+|{NUMBER}%|minority|majority|f|f\+1|rest)"
 BOUND = r"[a-z][a-z0-9_]*(?: *(?:>=|<=|==|!=|>|<) *[^\s<>=!].*)?"
 
@@ -108,6 +109,13 @@ class Amount:
         if self.kind == "count":
             return f"{self.value:g}"
         return f"{self.value:g}%" if self.kind == "percent" else self.kind
+
+
+class AnyAmount(Amount):
+    """A count or percentage that rounds up, may cover all nodes, and ignores overlapping steps."""
+
+    def __str__(self) -> str:
+        return f"any {super().__str__()}"
 
 
 Operator = Literal[">", ">=", "<", "<=", "==", "!="]
@@ -225,6 +233,14 @@ def parse_moment(value: Any) -> Moment:
         "10s, next epoch or epoch 3",
         v=format_value(value),
     )
+
+
+def _parse_pick(value: Any) -> Amount:
+    if not (isinstance(value, str) and re.fullmatch(_ANY_AMOUNT, value)):
+        return parse_amount(value)
+    text = value.removeprefix("any ")
+    amount = parse_amount(text if text.endswith("%") else int(text))
+    return AnyAmount(amount.kind, amount.value)
 
 
 def parse_amount(value: Any) -> Amount:
@@ -407,9 +423,10 @@ def _string_schema(expression: str, example: str) -> dict[str, Any]:
 
 DurationField = Annotated[Duration, FieldParser(parse_duration, _string_schema(DURATION, "10s"))]
 MomentField = Annotated[Moment, FieldParser(parse_moment, _string_schema(MOMENT, "end of split + 10s"))]
-AmountField = Annotated[
-    Amount,
-    FieldParser(parse_amount, {"anyOf": [{"type": "integer", "minimum": 0}, _string_schema(AMOUNT, "30%")]}),
+_AMOUNT_SCHEMAS = [{"type": "integer", "minimum": 0}, _string_schema(AMOUNT, "30%")]
+AmountField = Annotated[Amount, FieldParser(parse_amount, {"anyOf": _AMOUNT_SCHEMAS})]
+PickField = Annotated[
+    Amount, FieldParser(_parse_pick, {"anyOf": [*_AMOUNT_SCHEMAS, _string_schema(_ANY_AMOUNT, "any 30%")]})
 ]
 BoundField = Annotated[
     Bound,
@@ -548,9 +565,11 @@ class Targets(Values):
     """Keeps only nodes whose fact satisfies this comparison at the time of selection."""
     but: NamesField | None = None
     """Excludes these nodes. It accepts the same names as ``of``."""
-    pick: AmountField | None = None
+    pick: PickField | None = None
     """Number of matching nodes to choose at random, determined by the seed. If the network declares
-    ``participants``, it counts participants and takes all their matching clients. Default: all.
+    ``participants``, it counts participants and takes all their matching clients. With ``any``, as in
+    ``any 2`` or ``any 30%``, it rounds up, takes all nodes if there are no more, and does not avoid the
+    targets of overlapping steps. Default: all.
     """
     by: CriterionField | None = None
     """With ``stake``, measures percentages and keywords such as ``minority`` by stake, not by node count.

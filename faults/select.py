@@ -15,7 +15,7 @@ from fractions import Fraction
 from typing import Any
 
 from faults.bounds import Incomparable, NodeFacts, absolute, compare, is_point
-from faults.fields import Amount, Bound, Relative, Targets, graph_criterion
+from faults.fields import Amount, AnyAmount, Bound, Relative, Targets, graph_criterion
 from faults.graph_targets import rank
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided
 from faults.node_references import resolve_node_reference
@@ -36,7 +36,7 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     matching = _apply_filters(wanted, candidates, pool)
     nodes = _without_absent(wanted, matching, named_explicitly, pool)
     # Busy nodes are the targets of an overlapping step of the same kind.
-    busy = pool.busy if avoid_busy else frozenset()
+    busy = pool.busy if avoid_busy and not isinstance(wanted.pick, AnyAmount) else frozenset()
     if wanted.pick is None:
         available = [n for n in nodes if n.name in named_explicitly or n.name not in busy]
         if not available:
@@ -115,7 +115,7 @@ def _pick(
         raise ChoiceError(f"{describe(selector)}: no matching node has stake: remove 'by: stake'")
     if not chosen:
         raise ChoiceError(f"{describe(selector)}: {selector.pick} of {total} {noun} rounds to zero {noun}")
-    if total > 1 and len(chosen) == total:
+    if total > 1 and len(chosen) == total and not isinstance(selector.pick, AnyAmount):
         raise ChoiceError(
             f"{describe(selector)}: 'pick' selects all {total} {noun}: omit 'pick' to target all nodes"
         )
@@ -172,6 +172,8 @@ def amount_to_count(amount: Amount, size: int, quorum: float = DEFAULT_QUORUM) -
 
     Percentages round half up. ``f`` is the largest number of failures that leaves a quorum.
     """
+    if isinstance(amount, AnyAmount):
+        return min(size, math.ceil(amount.value * size / 100 if amount.kind == "percent" else amount.value))
     if amount.kind == "count":
         return int(amount.value)
     if amount.kind == "percent":

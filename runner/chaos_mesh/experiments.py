@@ -119,6 +119,8 @@ def _stress(spec: Fields, selectors: Selectors, notes: list[str]) -> Translated:
     stressors.leave_out("memory", memory)
     cpu = stressors.child("cpu")
     demand = cpu.number("workers") * cpu.number("load", "100") / 100
+    if not demand:
+        raise stressors.error("cpu", "its workers put no load on the CPU")
     notes.append(
         "CPU stress becomes a CPU limit: the node's share of one core beside the workers. Adjust it to the "
         "container's own limit. A limit that never throttles the node is unverified."

@@ -12,11 +12,14 @@ from runner.chaos_mesh.fields import Fields, Untranslatable, quantity
 from runner.chaos_mesh.timeline import Step, Timeline
 from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse_documents
 from runner.chaostoolkit.translation.importer import ImportResult
+from runner.chaostoolkit.translation.omission import Omission
 
 _GROUP = "chaos-mesh.org/"
 _PAUSED = "experiment.chaos-mesh.org/pause"
 _FIRST_STEP_S = 1.0
-_PLAIN = r"(?!(?:true|false|null|yes|no|on|off|y|n)$)[a-z][a-z0-9_./-]*|[+-]?[\d.]+(?:m?s|%|[km]bit)"
+_PLAIN = (
+    r"any \d+%?|(?!(?:true|false|null|yes|no|on|off|y|n)$)[a-z][a-z0-9_./-]*|[+-]?[\d.]+(?:m?s|%|[km]bit)"
+)
 
 
 def manifests(raw: bytes, file: str) -> list[Any]:
@@ -39,16 +42,37 @@ def _is_chaos_mesh(resource: Any) -> bool:
     return isinstance(resource, dict) and str(resource.get("apiVersion")).startswith(_GROUP)
 
 
-def translate(resources: Sequence[Any], file: str, network: str = "") -> ImportResult:
-    """Translate resources that are applied together. Raises ExperimentError if none yields a step."""
-    timeline = Timeline()
+def namespace_of(network: bytes, file: str) -> str:
+    """Return the namespace that a network file or scenario names, if any. Raises ExperimentError."""
+    for document in parse_documents(network, file):
+        if isinstance(document, dict) and isinstance(settings := document.get("network", document), dict):
+            return str(settings.get("namespace") or "")
+    return ""
+
+
+def _timeline(resources: Sequence[Any], namespace: str) -> Timeline:
+    timeline = Timeline(namespace)
     for number, resource in enumerate(resources, 1):
         with timeline.skipping_errors():
             _add_resource(timeline, Fields(resource, f"document {number}"))
+    return timeline
+
+
+def translate(resources: Sequence[Any], file: str, network: str = "", namespace: str = "") -> ImportResult:
+    """Translate resources that are applied together. Raises ExperimentError if none yields a step."""
+    timeline = _timeline(resources, namespace)
+    selected = timeline.selectors.selected_namespaces
+    if namespace and namespace not in selected and len(selected) == 1:
+        (only,) = selected
+        timeline = _timeline(resources, only)
+        timeline.selectors.namespace = namespace
+        timeline.left_out.append(
+            Omission(f"namespace {only}", f"the faults hit the pods in {namespace!r} instead")
+        )
     left_out = list(dict.fromkeys(timeline.left_out))
     if not timeline.steps:
-        reasons = "".join(f"\n  {_printable(str(omission))}" for omission in left_out)
-        raise ExperimentError(f"{file}: no fault of this Chaos Mesh manifest can be translated{reasons}")
+        reasons = " ".join(f"{_printable(str(omission))}." for omission in left_out)
+        raise ExperimentError(f"{file}: no fault of this Chaos Mesh manifest can be translated. {reasons}")
     where = f", which should be in the namespace {name!r}" if (name := timeline.selectors.namespace) else ""
     notes = [f"Selectors match only the network's nodes{where}.", *dict.fromkeys(timeline.notes)]
     comments = [

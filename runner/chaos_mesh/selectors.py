@@ -13,10 +13,11 @@ _REMEDY = "select the pods by label, name or host instead"
 
 
 class Selectors:
-    """The selectors of one scenario, whose network is in one namespace: the first that is selected."""
+    """The selectors of one scenario, whose network is in one namespace: by default the first selected."""
 
-    def __init__(self, notes: list[str]) -> None:
-        self.namespace = ""
+    def __init__(self, notes: list[str], namespace: str) -> None:
+        self.namespace = namespace
+        self.selected_namespaces: set[str] = set()
         self.default_namespace = ""
         """The namespace of the manifest that is being translated."""
         self._notes = notes
@@ -85,6 +86,7 @@ class Selectors:
 
     def _enter_namespace(self, selector: Fields, key: str, namespaces: list[str]) -> None:
         self.namespace = self.namespace or namespaces[0]
+        self.selected_namespaces.update(namespaces)
         if others := [name for name in namespaces if name != self.namespace]:
             why = f"a network has one namespace, here {self.namespace!r}, which excludes {', '.join(others)}"
             if self.namespace not in namespaces:
@@ -100,10 +102,7 @@ class Selectors:
         if value < 1 or not value.is_integer() or (mode != "fixed" and value > 100):
             raise spec.error("value", "expected a positive integer, and at most 100 for a percentage")
         if mode == "fixed":
-            return {"pick": int(value)}
+            return {"pick": f"any {value:.0f}"}
         if mode == "random-max-percent":
             spec.leave_out("mode", "the number of targets is not random: the step takes the maximum")
-        if value == 100:
-            return {}
-        self._notes.append("A percentage in 'pick' rounds to the nearest node, whereas Chaos Mesh rounds up.")
-        return {"pick": f"{value:g}%"}
+        return {} if value == 100 else {"pick": f"any {value:g}%"}

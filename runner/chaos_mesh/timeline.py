@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
 from math import inf
 from typing import Any, NamedTuple
@@ -27,17 +27,29 @@ class Step(NamedTuple):
     start_s: float
     end_s: float
     kind: str
-    fields: Mapping[str, Any]
+    fields: dict[str, Any]
+
+    def choose_independently(self) -> None:
+        """Let the step hit the targets of other steps too."""
+        ends = [
+            *self.fields.get("between", ()),
+            *(self.fields[k] for k in ("from", "to") if k in self.fields),
+        ]
+        for targets in ends or [self.fields]:
+            if isinstance(targets, dict) and targets.get("pick") == 1:
+                targets["pick"] = "any 1"
+        if not ends:
+            self.fields.setdefault("pick", "any 100%")
 
 
 class Timeline:
     """Collects steps, and everything that could not become one."""
 
-    def __init__(self) -> None:
+    def __init__(self, namespace: str) -> None:
         self.steps: list[Step] = []
         self.left_out: list[Omission] = []
         self.notes: list[str] = []
-        self.selectors = Selectors(self.notes)
+        self.selectors = Selectors(self.notes, namespace)
         self._template_runs = 0
 
     @contextmanager
@@ -78,6 +90,7 @@ class Timeline:
         end_s = min(limit_s, start_s + spec.seconds("duration") if "duration" in spec else inf)
         if fault.momentary:
             end_s = start_s
+            spec.leave_out("duration", "Chaos Mesh also kills only once")
         elif end_s <= start_s:
             raise Untranslatable(spec.path, "its duration is zero")
         elif end_s == inf:
@@ -86,17 +99,12 @@ class Timeline:
         return end_s
 
     def _append(self, step: Step) -> None:
-        """Add a step, which would by default avoid the targets of overlapping steps of its kind."""
+        """Add a step. Unlike experiments, overlapping steps of one kind avoid each other's targets."""
         for other in self.steps:
-            if other.kind != step.kind or max(other.start_s, step.start_s) >= min(other.end_s, step.end_s):
-                continue
-            sides = [*step.fields.get("between", ()), step.fields.get("from", ()), step.fields.get("to", ())]
-            if step.kind not in ("cut", "link") or any("pick" in side for side in sides):
-                self.notes.append(
-                    f"'{step.name}' overlaps '{other.name}' and, unlike in Chaos Mesh, avoids its targets. "
-                    f"To hit them too, select them by name or with 'of: {other.name}'."
-                )
-                break
+            overlaps = max(other.start_s, step.start_s) < min(other.end_s, step.end_s)
+            if other.kind == step.kind and (overlaps or other.start_s == step.start_s):
+                step.choose_independently()
+                other.choose_independently()
         self.steps.append(step)
 
     def _unique_name(self, name: str) -> str:
@@ -136,7 +144,7 @@ class Timeline:
             unused.pop(name, None)
             template = Fields(templates[name], f"{spec.path}.templates[{name}]")
             if start_s >= limit_s:
-                why = "it never starts: a deadline has passed, or an earlier template has none"
+                why = "one use of it never starts: a deadline has passed, or an earlier template has none"
                 self.left_out.append(Omission(template.path, why))
                 return start_s
             kind, _ = template.text("templateType"), template.take("name")

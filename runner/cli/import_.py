@@ -48,7 +48,7 @@ def import_(
 
     Chaos Mesh's experiments and workflows become Seatrial's own faults, with the standard checks.
     """
-    from runner.chaos_mesh.importer import manifests, translate
+    from runner.chaos_mesh.importer import manifests, namespace_of, translate
     from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse, read_limited
     from runner.chaostoolkit.translation.importer import import_ as imported
 
@@ -56,11 +56,13 @@ def import_(
     network_path = os.path.relpath(network, folder) if network is not None else ""
     try:
         raw, file = read_limited(experiment), str(experiment)
-        translation = (
-            translate(resources, file, network_path)
-            if (resources := manifests(raw, file))
-            else imported(parse(raw, file), network=network_path, file=str(output or "scenario.yaml"))
-        )
+        if resources := manifests(raw, file):
+            namespace = namespace_of(read_limited(network), str(network)) if network is not None else ""
+            translation = translate(resources, file, network_path, namespace)
+        else:
+            translation = imported(
+                parse(raw, file), network=network_path, file=str(output or "scenario.yaml")
+            )
     except ExperimentError as error:
         console.fail(str(error))
     if output is not None:

@@ -11,6 +11,7 @@ from runner.chaos_mesh.importer import manifests, translate
 from runner.chaostoolkit.translation.experiment_parser import ExperimentError
 from runner.cli.import_ import import_
 from runner.scenario.loader import load
+from tests.faults import pools
 
 EAST, WEST = ({"label": {"site": site}} for site in ("east", "west"))
 FROM_EAST = {"mode": "all", "selector": {"labelSelectors": {"site": "east"}}}
@@ -62,9 +63,15 @@ FAULTS = [
         "bandwidth.limit",
     ),
     ("Pod", "action: pod-kill, mode: one", "restart", {**EAST, "pick": 1}, ""),
-    ("Pod", "action: pod-kill, mode: fixed-percent, value: '30'", "restart", {**EAST, "pick": "30%"}, ""),
+    ("Pod", "action: pod-kill, mode: fixed-percent, value: '30'", "restart", {**EAST, "pick": "any 30%"}, ""),
     ("Pod", "action: pod-kill, mode: random-max-percent, value: '100'", "restart", EAST, "mode"),
-    ("Pod", "action: pod-failure, mode: fixed, value: 2", "kill", {**EAST, "pick": 2, "signal": "term"}, ""),
+    (
+        "Pod",
+        "action: pod-failure, mode: fixed, value: 2",
+        "kill",
+        {**EAST, "pick": "any 2", "signal": "term"},
+        "",
+    ),
     (
         "Pod",
         "action: container-kill, containerNames: [a], selector: {pods: {ns: [n1]}, nodes: [h]}",
@@ -100,7 +107,10 @@ def test_an_experiment_becomes_a_step(case):
     kind, spec, fault, fields, left_out = case
     duration = {} if fault == "restart" else {"for": "90s"}
     step = {"name": "chaos-x", "at": "1s", **duration, fault: fields}
-    assert imported(resource(f"{kind}Chaos", spec)) == ([step], set(left_out.split()))
+    assert imported(resource(f"{kind}Chaos", spec)) == (
+        [step],
+        {*left_out.split(), *([] if duration else ["duration"])},
+    )
 
 
 @pytest.mark.parametrize(
@@ -119,7 +129,7 @@ def test_an_experiment_becomes_a_step(case):
     ],
 )
 def test_a_fault_that_could_hit_other_nodes_is_left_out_whole(spec, part):
-    kept = resource("PodChaos", "action: pod-kill, selector: {namespaces: [chain]}")
+    kept = resource("PodChaos", "action: pod-failure, selector: {namespaces: [chain]}")
     steps, left_out = imported(kept, resource("NetworkChaos", f"action: partition, {spec}"))
     assert (len(steps), left_out) == (1, {part})
 
@@ -168,3 +178,31 @@ def test_the_command_writes_a_scenario_that_loads(tmp_path):
     loaded = load(output)
     assert loaded.scenario, loaded.problems
     assert len(loaded.scenario.timeline) == 3 + len(FAULTS)
+
+
+@pytest.mark.parametrize(("namespaces", "pod_name"), [(["other", "own"], "own-0"), (["other"], "other-0")])
+def test_the_namespace_of_the_network_decides_which_experiments_apply(tmp_path, namespaces, pod_name):
+    manifest, output, network = (tmp_path / name for name in ("m.yaml", "s.yaml", "n.yaml"))
+    specs = (f"action: pod-failure, selector: {{pods: {{{name}: [{name}-0]}}}}" for name in namespaces)
+    manifest.write_text(yaml.safe_dump_all(resource("PodChaos", spec) for spec in specs))
+    network.write_text("namespace: own")
+    import_(manifest, output, network)
+    assert [step["kill"]["of"] for step in yaml.safe_load(output.read_text())["timeline"]] == [[pod_name]]
+    assert output.read_text().count("# Left out") == 1
+
+
+@pytest.mark.parametrize(
+    ("mode", "count"),
+    [
+        ("one", 1),
+        ("all", 3),
+        ("fixed, value: 5", 3),
+        ("fixed-percent, value: 10", 1),
+        ("fixed-percent, value: 70", 3),
+    ],
+)
+def test_a_mode_takes_as_many_nodes_as_in_chaos_mesh_beside_another_experiment(mode, count):
+    experiment = resource("TimeChaos", f"timeOffset: 1s, selector: {{}}, mode: {mode}")
+    for step in imported(experiment, experiment)[0]:
+        busy = pools.pool(3, busy=frozenset({"n1", "n2", "n3"}))
+        assert len(pools.fault("clock", step["clock"]).choose(busy).targets) == count
