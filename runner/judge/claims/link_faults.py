@@ -62,6 +62,7 @@ SHOWN = 3
 """The maximum number of mismatching pairs reported individually."""
 BLOCKED = "no probe packet ever passed between these hosts; open UDP ports 61000 to 65000"
 NO_ROUND_TRIP = "between hosts it is measured by round trip, but the way back is blocked or changed"
+OUT_OF_REACH = "lower 'rate', or add a 'delay' to the step, which then verifies it"
 INDIRECT = (
     "{} and {} are connected through a proxy or NAT that hides one from the other, so the fault misses part "
     "of their traffic; let them dial each other's own address"
@@ -107,6 +108,8 @@ def link_claim(index: JournalIndex, occurrence: Occurrence, interval: Interval) 
     healed, heal_problem, heal_results = _verify_heal(index, occurrence, measured_pairs, end)
     evidence = tuple(item for result in (*results, *heal_results) for item in result.evidence)
     measured = ClaimResult(effective, healed, evidence=evidence, why=reason, why_left=heal_problem)
+    if results and all(result.is_out_of_reach for result in results):
+        measured = replace(measured, remedy=OUT_OF_REACH)
     # Date the effect and the heal by when the agents finished applying and removing the fault.
     return as_commanded(index, interval, end, measured)
 

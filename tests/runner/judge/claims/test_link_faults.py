@@ -5,6 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from runner.judge.claims.binomial import confidence_interval
+from runner.judge.claims.link_faults import OUT_OF_REACH
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, names, scenario
 
@@ -404,6 +405,7 @@ def test_a_limit_that_is_out_of_reach_leaves_the_result_to_the_other_parameters(
     assert exit_code(slow, slow, delay_s=0.05) == 5
     assert exit_code(fast, fast, delay_s=0.05) == 3
     assert exit_code(fast, fast) == 3
+    assert fault(shaped(fast, fast, before=fast, rate_bit_s=limit))[0].remedy == OUT_OF_REACH
 
 
 @pytest.mark.parametrize(("left", "healed"), [(0.1, True), (0.5, None), (1, False)])
