@@ -49,15 +49,21 @@ def without_blind_spots(monkeypatch):
 
 
 @pytest.fixture
-def failed_nodes(tmp_path):
-    """A real run, in which the survivors stall at layer 14 and then apply five layers 0.5 s apart."""
+def runs(tmp_path):
     with tarfile.open(Path(__file__).with_name("spacemesh_runs.tar.xz")) as archive:
         archive.extractall(tmp_path, filter="data")
-    network_file = shutil.copytree(LIVE, tmp_path / "live") / "network.yaml"
+    shutil.copytree(LIVE, tmp_path / "live")
+    return tmp_path
+
+
+@pytest.fixture
+def failed_nodes(runs):
+    """A real run, in which the survivors stall at layer 14 and then apply five layers 0.5 s apart."""
+    network_file = runs / "live" / "network.yaml"
     network = yaml.safe_load(network_file.read_text()) | {"observe": "spacemesh"}
     del network["workload"]  # this recording has neither transactions nor metrics
     network_file.write_text(yaml.safe_dump(network))
-    return tmp_path / "failed-nodes"
+    return runs / "failed-nodes"
 
 
 def judge(run, capsys):
@@ -84,6 +90,27 @@ def test_surviving_nodes_that_catch_up_on_different_chains_are_reported_as_a_for
     during = judge(failed_nodes, capsys)[1]["during failure"]
     assert during["verdict"] == "violated"
     assert [cause["kind"] for cause in during["causes"]] == ["fork"]
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.full
+@pytest.mark.parametrize(("last_verified", "expected_code"), [(1000, 0), (17, 1)])
+def test_a_real_partition_with_payments_holds_unless_a_node_stops_verifying(
+    runs, capsys, last_verified, expected_code
+):
+    journal, scenario = runs / "partition-30-70" / "journal.jsonl", runs / "live" / "partition-30-70.yaml"
+    # The recording ends before the shipped deadline.
+    scenario.write_text(scenario.read_text().replace("4 epochs", "2 epochs"))
+    events = [json.loads(line) for line in journal.read_text().splitlines()]
+    for nodes in (event["nodes"] for event in events if event["event"] == "sample"):
+        facts = nodes.get("n3", {}).get("facts", {})
+        facts |= {
+            name: min(facts[name], last_verified) for name in ("verified", "finalized") if facts.get(name)
+        }
+    journal.write_text("".join(json.dumps(event) + "\n" for event in events))
+    code, expectations = judge(journal.parent, capsys)
+    assert code == expected_code
+    assert expectations["no lost write"]["verdict"] == expectations["no duplicate write"]["verdict"] == "held"
 
 
 def test_the_gate_runs_each_scenario_twice():
