@@ -13,8 +13,10 @@ from eth_keys.datatypes import PrivateKey
 from runner.campaigns.gate.gate_file import read_gate
 from runner.cli.main import main
 from runner.networks.base import describe_nodes
+from runner.observers.facts import read
 from runner.plan import planner
 from runner.scenario import load
+from runner.scenario.observe import preset
 from tests.system.conftest import ROOT
 
 EXAMPLE = ROOT / "scenarios" / "ethereum"
@@ -29,6 +31,7 @@ FIRST_FAULTS = {
     "execution-restart": [[1]],
     "full-restart": [[3, 3, 3, 3]],
     "transactions": [[1]],
+    "mixed": [[3, 3], [3, 3]],
 }
 """For each side of the first fault, or for its targets: the number of clients of each participant."""
 RECORDED = {
@@ -121,7 +124,9 @@ def test_the_upgrade_gate_can_leave_participants_without_the_fork():
 
 def test_the_gate_runs_each_scenario_twice():
     gate = read_gate(EXAMPLE / "launch.yaml").gate
-    assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(FIRST_FAULTS, 2)
+    assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(
+        FIRST_FAULTS.keys() - {"mixed"}, 2
+    )
 
 
 def test_the_example_network_file_has_at_most_40_lines():
@@ -142,3 +147,28 @@ def test_the_derived_peer_id_equals_the_one_that_prysm_reported():
 def test_genesis_funds_the_workloads_key():
     address = PrivateKey(bytes.fromhex((EXAMPLE / "test.key").read_text())).public_key.to_address()
     assert int(json.loads((EXAMPLE / "genesis.json").read_text())["alloc"][address]["balance"], 16)
+
+
+@pytest.mark.parametrize(
+    ("address", "entry"),
+    [
+        ("/ip4/10.77.0.5/tcp/13000", "/ip4/10.77.0.5/tcp/13000/p2p/16Uiu2"),
+        ("/ip4/10.77.0.5/tcp/13000/p2p/16Uiu2", "/ip4/10.77.0.5/tcp/13000/p2p/16Uiu2"),
+        (None, "/p2p/16Uiu2"),
+    ],
+    ids=["prysm", "lodestar", "no address"],
+)
+def test_peer_entry_has_the_id_once(address, entry):
+    peer = {"state": "connected", "peer_id": "16Uiu2", "last_seen_p2p_address": address}
+    assert read({"data": [peer]}, preset("beacon").queries[-1].facts).facts["graph:peers"] == entry
+
+
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_the_recorded_mixed_network_recovers_when_an_independent_poller_saw_it(tmp_path, capsys):
+    _, verdict = judge_recording("mixed", None, tmp_path, capsys, "ethereum_mixed_run.tar.xz")
+    results = {result["name"]: result for result in verdict["expectations"]}
+    assert results.pop("finality-after-stop")["verdict"] == "violated"  # the poller saw it 21.6 s late
+    assert {result["verdict"] for result in results.values()} == {"held"}
+    polled = {"heads-after-split": 58.1, "finality-after-split": 126.5, "heads-after-stop": 44.8}
+    assert {name: results[name]["recovery_s"] for name in polled} == pytest.approx(polled, abs=TWO_SAMPLES_S)
