@@ -21,7 +21,7 @@ from runner.predicates.service.quorum_work import Work, required_work
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
 from runner.predicates.service.serves import Serves, evaluation_time
 from runner.predicates.service.workload import MIN_REQUESTS, recent_s
-from runner.predicates.service.workload_coverage import CHECK_SEND
+from runner.predicates.service.workload_coverage import unacknowledged_remedy
 from runner.workload.history import WorkloadHistory, tally
 
 SETTLED_S = 4.0
@@ -67,7 +67,7 @@ class EachServes(Serves):
         if sum(due) < MIN_REQUESTS or min(due) < MIN_NODE_REQUESTS:
             return Evidence(pending=Gap("too few requests were due yet", "increase the workload's 'rate'"))
         if not any(requests.acknowledged for requests in recent.values()):
-            return Evidence(counterexample=f"no node acknowledges a request; {CHECK_SEND}")
+            return Evidence(counterexample=f"no node acknowledges a request; {unacknowledged_remedy(load)}")
         nodes: dict[str, NodeEvidence] = {
             node: (Observed.MATCH, "responds to requests")
             if requests.acknowledged or requests.rejected == requests.due

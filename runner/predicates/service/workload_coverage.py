@@ -61,7 +61,7 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
             f"check that the request, 'ok' and 'value' of '{lookup}' match what 'send' writes",
         )
         if not load.acknowledged:
-            gap = Gap("nothing was acknowledged", sending_remedy(load) if load.client_failure else CHECK_SEND)
+            gap = Gap("nothing was acknowledged", unacknowledged_remedy(load))
         return Evidence(gaps=(gap,))
     if not load.has_final_audit:  # an old journal
         return extended(evidence, caveats=[OLD_JOURNAL])
@@ -163,6 +163,11 @@ def sending_remedy(load: WorkloadHistory) -> str:
     if load.client_failure:
         return f"fix the workload's client ({load.client_failure})"
     return "increase the workload's 'rate', or lengthen the fault or the window"
+
+
+def unacknowledged_remedy(load: WorkloadHistory) -> str:
+    """Return the remedy for a workload without any acknowledgement."""
+    return sending_remedy(load) if load.client_failure else CHECK_SEND
 
 
 def faults_within(view: View, span: Span) -> dict[str, Span]:
