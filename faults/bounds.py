@@ -32,6 +32,7 @@ _BYTES = {"B": 1.0, "kB": 1e3} | {
     for power, prefix in enumerate("KMGTP", 1)
     for suffix, base in (("B", 1e3), ("iB", 1024.0), ("i", 1024.0))
 }
+_MAX_FUTURE_S = 60.0
 VERSION = re.compile(r"[vV]?\d+(?:\.\d+)+(?:[-+][\w.+-]+)?|[vV]\d+")
 _TWO_PARTS = re.compile(r"\d{1,9}\.(?:0|[1-9]\d{0,2})")
 
@@ -146,13 +147,16 @@ def threshold(bound: Bound, units: Mapping[str, float]) -> Number | None:
 
 @lru_cache(maxsize=1024)
 def _parse_number(text: str) -> Number | None:
-    """Parse ``41``, ``0x29``, ``1e9``, ``1_000``, ``-200ms`` or ``512MiB``."""
+    """Parse ``41``, ``0x29``, ``1e9``, ``1_000``, ``-200ms``, ``2m3s`` or ``512MiB``."""
     if re.fullmatch(r"[-+]?\d{1,80}(?:_\d{3}){0,9}", text):
         return Number(int(text))
     if re.fullmatch(r"0[xX][0-9a-fA-F]{1,64}", text):
         return Number(int(text, 16))
     if re.fullmatch(r"[-+]?(?:\d+(?:\.\d+)?|\.\d+)(?:[eE][-+]?\d\d?)?", text):
         return Number(float(text))
+    if re.fullmatch(rf"(?:{NUMBER}(?:ms|[dhms])){{2,5}}", text):
+        parts = re.findall(rf"({NUMBER})([a-z]+)", text)
+        return Number(sum(float(count) * {**CLOCK_UNITS, "d": 86_400}[name] for count, name in parts), "s")
     match = re.fullmatch(rf"([-+]?{NUMBER}) ?(\D+)", text)
     unit = _UNITS.get(match[2]) if match else None
     return Number(float(match[1]) * unit.value, unit.unit) if match and unit else None
@@ -194,6 +198,13 @@ def _operands(bound: Bound, value: Any, number: Number | None) -> tuple[Any, Any
         raise _not_a(kind, bound, value)
     if number is None or not isinstance(value, int | float):
         raise _not_a(kind, bound, value)
+    if (
+        value < -_MAX_FUTURE_S
+        and bound.fact.endswith("_age")
+        and bound.op in ("<", "<=")
+        and number.value > 0
+    ):
+        raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is a time in the future")
     if bound.fact == "clock_error":
         value = abs(value)
     return value, value, number.value

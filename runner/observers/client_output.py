@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, NamedTuple
 
@@ -12,7 +13,7 @@ from runner.observers.observer import InvalidResponse
 
 _PAIR = re.compile(r"\s*([^:=\t]+?)\s*(?:[:=]|\t(?!\s*[:=]))\s*(.*?)\s*\Z")
 _QUOTED = re.compile(r"""\A(?:"([^"]*)"|'([^']*)')[,;]?(?:\s*#.*)?\Z""")
-_LOGFMT = re.compile(r"""(?<!\S)([\w.-]+)=("(?:\\.|[^"\\])*"|'[^']*'|\S*?)[,;]?(?!\S)""")
+_LOGFMT = re.compile(r"""(?<!\S)([\w.-]+)=("(?:\\.|[^"\\])*"|'[^']*'|.*?)[,;]?(?=\s{1,80}[\w.-]+=|\Z)""")
 # In a sentence such as "leader not found", the first word must not become a key.
 _SPACED = re.compile(r'([\w.-]+(?: [\w.-]+){0,5}?)(?: {2,}(.+)| ([\d.]+ (?:[kKMGT]i?B|m?s)|"[^"]*"|\S+))')
 _JSON_START = re.compile(r'\{\s*["}]|\[\s*(?:[\[{"\]]|-?[\d.]+\s*[,\]])')
@@ -39,8 +40,8 @@ def parse_output(text: str, paths: Sequence[str] = ()) -> Any:
         return json.loads(text)
     except (ValueError, RecursionError):
         pass
-    lines = text.splitlines()
-    pairs = dict(pair for line in lines for pair in _pairs(line))
+    lines = [line.strip() for line in text.splitlines()]
+    pairs = {pair[1]: pair[2] for line in lines if not _is_logfmt(line) and (pair := _PAIR.match(line))}
     documents = _documents(text)
     response = next((one.value for one in reversed(documents) if not one.is_inline), None)
     if _is_read(response, paths):
@@ -52,7 +53,7 @@ def parse_output(text: str, paths: Sequence[str] = ()) -> Any:
             return response
         if documents and (not paths or _is_read(documents[-1].value, paths)):
             return documents[-1].value
-    pairs = dict(pair for line in lines for pair in _spaced_pairs(line)) | pairs
+    pairs = _unambiguous(pair for line in lines for pair in _spaced_pairs(line)) | pairs
     return KeyValueLines({key: _QUOTED.sub(r"\1\2", value) for key, value in pairs.items()}, whole=text)
 
 
@@ -66,18 +67,21 @@ def _is_read(document: Any, paths: Sequence[str]) -> bool:
     return _is_any_mentioned(document or (), paths)
 
 
-def _pairs(line: str) -> Iterator[tuple[str, str]]:
-    """Yield the pairs of ``role: master``, or of ``height=5 peers=3``."""
-    if len(pairs := _LOGFMT.findall(line)) > 1 and not _LOGFMT.sub("", line).strip():
-        yield from pairs
-    elif pair := _PAIR.match(line):
-        yield pair[1], pair[2]
+def _is_logfmt(line: str) -> bool:
+    return _LOGFMT.match(line) is not None and len(_LOGFMT.findall(line)) > 1
+
+
+def _unambiguous(pairs: Iterable[tuple[str, str]]) -> dict[str, str]:
+    """Leave out the keys with several values, as in a listing with one line per peer."""
+    distinct = dict.fromkeys(pairs)
+    counts = Counter(key for key, _ in distinct)
+    return {key: value for key, value in distinct if counts[key] == 1}
 
 
 def _spaced_pairs(line: str) -> Iterator[tuple[str, str]]:
     """Yield the pairs of ``height 5``, or of ``INFO status height=5``."""
     yield from _LOGFMT.findall(line)
-    if pair := _SPACED.fullmatch(line.strip()):
+    if pair := _SPACED.fullmatch(line):
         yield pair[1], pair[2] or pair[3]
 
 

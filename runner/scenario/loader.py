@@ -198,7 +198,7 @@ def _check(
         assembly, data, report, dict(substitution.values), origin, sha256, spellings=substitution.spellings
     )
     scenario = checker.scenario(allow_exec=allow_exec)
-    return scenario and replace(scenario, used_parameters=frozenset(substitution.used)), report.found
+    return scenario and replace(scenario, used_parameters=substitution.effective), report.found
 
 
 def _check_document_kind(data: Any, report: Report) -> bool:

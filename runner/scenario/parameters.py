@@ -31,6 +31,7 @@ _COMMANDS = frozenset(
 _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""
 _REQUEST_TEXTS = frozenset({"http", "post", "params", "command", "env", "headers", "login", "token"})
+_LABELS = frozenset({"name", "about"})
 _UNSUBSTITUTED = frozenset({"parameters", "sweep"})
 
 
@@ -80,18 +81,20 @@ class Substitution:
     """The numbers that were substituted as text and would print differently, such as ``1.10``."""
     _expanded: int = 0
     """Total bytes substituted so far."""
+    effective: frozenset[str] = field(default=frozenset(), init=False)
+    """The parameters that change more than the scenario's name and description."""
 
     def document(self, data: Any) -> Any:
         """Return a copy of the document with all parameters substituted."""
         if not isinstance(data, dict):
             return data
         self.command_names = names_in_commands(data.get("network"))
-        return {
-            key: section
-            if key in _UNSUBSTITUTED
-            else self._substitute(section, (key,), per_node=key in _PER_NODE_SECTIONS, in_command=False)
-            for key, section in data.items()
-        }
+        result = dict(data)
+        for key in sorted((key for key in data if key not in _UNSUBSTITUTED), key=_LABELS.__contains__):
+            result[key] = self._substitute(data[key], (key,), key in _PER_NODE_SECTIONS, in_command=False)
+            if key not in _LABELS:
+                self.effective = frozenset(self.used)
+        return result
 
     def _substitute(self, value: Any, loc: Loc, per_node: bool, in_command: bool) -> Any:
         """Substitute the parameters in a value, recursively.

@@ -98,6 +98,9 @@ def test_expressions_order_versions(expression):
         ('height=5 state="in sync" peers=3', "height", 5),
         ('10:00 INFO height=5 state="in sync"', "state", "in sync"),
         ("db0:keys=1,expires=0", "db0", "keys=1,expires=0"),
+        ("h=5 mem=900 MiB", "mem", "900 MiB"),
+        ("state=not synced p=3", "state", "not synced"),
+        ("peer=a h=99\npeer=b h=5", "h", None),
         ("leader not found", "leader", None),
     ],
 )

@@ -36,7 +36,7 @@ def problems(bound, place="expect"):
 @pytest.mark.parametrize(
     "bound",
     [
-        *("value < 512mb", "value < 80%", "value > 1m30s", "value > 1,000", "open != 5k", "open != many"),
+        *("value < 512mb", "value < 80%", "value > 1m30sec", "value > 1,000", "open != 5k", "open != many"),
         *("memory > 512m", "latency_ms < 200ms", "distance < 2 slots", "block_age < 1GB", "height < 1GB"),
         *("head > 2 slots", "head > abc", "synced != yes", "synced < 5", "members == abc"),
     ],
@@ -50,7 +50,15 @@ def test_bound_of_another_type_or_unit_is_refused(bound):
     [
         *("memory < 1.5GB", "value < 512MiB", "value < 2 slots", "value == 80%", "value >= 1.2.3"),
         *("version >= 1.0a", "build == v2", "open == true", "open != null", "latency_ms < 200"),
-        *("block_age < 2m", "block_age < 5", "head == 12ab", "head > 5", "synced == 1", "height > 1e6"),
+        *(
+            "block_age < 1m30s",
+            "block_age < 2m",
+            "block_age < 5",
+            "head == 12ab",
+            "head > 5",
+            "synced == 1",
+            "height > 1e6",
+        ),
     ],
 )
 def test_bound_that_may_match_its_fact_is_accepted(bound):
