@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import takewhile
 
 from runner.judge import doubts
 from runner.judge import sample_results as rules
@@ -67,6 +68,9 @@ def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
     first_checks = {results.periods()[0][0] for results in window.nodes.values()}
     early_passes = (one.t for one in track.sample_results[:2] if one.answer is Answer.HELD)
     start = max([start, *first_checks.intersection(early_passes)])
+    if track.is_irreversible:  # the poll that it waited for shows that nothing had happened meanwhile
+        earlier = (one for one in reversed(track.sample_results) if one.t < start)
+        start = min((one.t for one in takewhile(lambda one: one.finding.early, earlier)), default=start)
     caveats = (*last_pass.caveats, *timing)
     text = f"holds from {_when(window.frame, start)}"
     return Resolution(
@@ -173,6 +177,8 @@ def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
     if gaps:  # a node that was unknown only at first is not the cause
         gap = rules.gap_in(samples[::-1], (gaps.overlapping(frame.opens, frame.deadline) or gaps)[-1])
         return unknown(gap.reason, gap.remedy)
+    if samples and samples[-1].finding.early:
+        return rules.nothing_examined(samples)
     undecided = [one for one in samples if one.is_gap] or [one for one in samples if one.finding.neutral]
     if samples and not undecided:
         return unknown("the deadline fell between two observations", POLL_MORE)

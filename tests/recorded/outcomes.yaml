@@ -86,6 +86,8 @@
   [{verdict: violated, violated: [after split]}]
 "recorded/runs::rejects-and-shaped-ports":
   [{verdict: inconclusive, unverified: [link-5], gaps: [fault]}]
+"recorded/runs::roll-with-slow-polls":
+  [{verdict: violated, violated: [rare-behind, slow-behind, stopping], unknown: [not-polled, polled-too-rarely, out-of-phase]}]
 "system/test_attach.py::test_agent_disconnect_longer_than_the_lease_ends_the_run_with_the_reason":
   [{verdict: inconclusive, unverified: [split], gaps: [early_end, host, fault, expectation]}]
 "system/test_attach.py::test_commands_up_exec_inject_and_down_work_on_an_attached_network":

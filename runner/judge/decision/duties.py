@@ -37,6 +37,12 @@ def progress_exemptions(view: Instant, since: float) -> dict[str, Spans]:
     return {node: spans for node in nodes if (spans := owes_no_progress(view, node).clip(since, view.now.t))}
 
 
+def why_exempt(view: Instant, node: str) -> str:
+    """Name the state of a node that does not count as running."""
+    is_stopping = view.now.t in view.memory.states.spans(node, State.STOPPING)
+    return State.STOPPING.value if is_stopping else view.now.nodes[node].status
+
+
 def owes_readiness(view: Instant, node: str) -> bool:
     """Return whether a running node's readiness check must have passed by now."""
     return view.has_deadline or view.now.nodes[node].grace == "none"

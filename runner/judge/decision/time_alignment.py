@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from runner.judge.findings.evidence import NodeEvidence, Observed
@@ -102,3 +102,17 @@ def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, No
     last_change = max(change_times, default=0.0) - view.sample_s / 2
     text = f"has not reported {fact} since it changed at another node"
     return {node: (Observed.GAP, text) for node, t in older.items() if t < last_change}
+
+
+def certainly_behind(view: Instant, fact: str, values: Mapping[str, float]) -> dict[str, float]:
+    """Return by how much nodes are below what a node that never fell had reported before their polls."""
+    memory = view.memory
+    rising = values.keys() - {one.node for one in memory.decreases.get(fact, ())}
+    if not rising or memory.interval(fact) is None:
+        return {}
+    top = max(sorted(rising), key=values.__getitem__)
+    earlier = {
+        node: memory.number(fact, top, polled_at(memory, node, fact, view.now.t) - view.sample_s)
+        for node in values
+    }
+    return {node: high - values[node] for node, high in earlier.items() if high and high > values[node]}

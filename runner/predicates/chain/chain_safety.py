@@ -198,6 +198,11 @@ class Agree(NodePredicate, name="agree", short="fact"):
             # A node that last responded before the value changed elsewhere may have the new value by now.
             # Report it as a gap, and do not compare it.
             outdated = time_alignment.superseded(view, self.fact, values)
+            is_ordered = outdated and self.share == "all" and len(numbers) == len(values)
+            if is_ordered and (behind := time_alignment.certainly_behind(view, self.fact, values)):
+                for node, by in behind.items():
+                    outdated[node] = Observed.MISMATCH, f"has {values[node]:.15g}, at least {by:.15g} behind"
+                return Disagreement(nodes=outdated, distance=max(behind.values()), unit="heights")
             disagreement.nodes = outdated
             texts = {node: text for node, text in texts.items() if node not in outdated}
         most_common, _ = Counter(texts.values()).most_common(1)[0]

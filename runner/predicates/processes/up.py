@@ -32,7 +32,7 @@ class Up(NodePredicate, name="up"):
         def examine_node(name: str) -> NodeEvidence:
             node = view.node(name)
             if not view.is_running(name):
-                return Observed.MISMATCH, f"is {node.status}"
+                return Observed.MISMATCH, f"is {duties.why_exempt(view, name)}"
             # A node that does not respond is a match here. Responses are checked later, as ``needs`` asks.
             if node.unready is not None and node.answers:
                 is_owed = has_selector(self) or duties.owes_readiness(view, name)

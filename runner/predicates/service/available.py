@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from math import inf
+from math import inf, nextafter
 
 from faults.fields import DurationField
 from runner.judge.decision.view import View
@@ -135,6 +135,9 @@ class Available(Predicate, name="available", short="within"):
                 and _had_quorum(period, long_ago, view)
                 and not work.last(period, long_ago, now)
             ):
+                if work.delay_s > max(within_s, RESOLUTION_S):
+                    text = f"a change takes {work.delay_s:.0f} s to show, which is longer than {self.within}"
+                    return Evidence(gaps=(Gap(text, "poll more often ('every'), or raise 'within'"),))
                 text = f"{work.symptom} for {now - long_ago:g} s, but the faults changed too often to judge"
                 return Evidence(gaps=(Gap(text, _TOO_SHORT),))
         is_short_fault = view.window_has_closed and view.phase == "during" and view.now.t - start <= within_s
@@ -193,7 +196,7 @@ class Available(Predicate, name="available", short="within"):
 
     def _passed(self, work: Work, view: View) -> Evidence:
         faults, within_s = _faults(view), self.within.seconds(view.units)
-        too_short = [name for name, fault in faults.items() if fault.length_s <= within_s]
+        too_short = [name for name, fault in faults.items() if _timed_s(fault, view) <= within_s]
         coverage = [Coverage("healthy quorum per sample", 1)]
         if faults:
             examined = len(faults) - len(too_short)
@@ -215,6 +218,16 @@ class Available(Predicate, name="available", short="within"):
 
 def _faults(view: View) -> Mapping[str, FaultQuorum]:
     return view.memory.quorum_by_fault(view.since, view.now.t) if view.phase == "always" else {}
+
+
+def _timed_s(fault: FaultQuorum, view: View) -> float:
+    """Return the longest outage that a fault could show. One timer runs through the batches of a roll."""
+    for start, end in fault.period.rolls:
+        if start <= fault.period.start and fault.end <= end <= view.now.t:
+            last = view.memory.quorum_at(nextafter(end, -inf))
+            if last.healthy and _had_quorum(last, since := max(start, last.timed_from), view):
+                return max(fault.length_s, end - since)
+    return fault.length_s
 
 
 def present_quorum(view: View) -> QuorumPeriod:

@@ -5,6 +5,7 @@ import pytest
 from runner.judge.judge import judge
 from runner.scenario.model import Expectation, Is
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from tests.recorded import store
 from tests.runner.judge.test_stops import damaged, drained, forced, judged, restarted, result, rolled
 
 SIDES = [["n1", "n2"], ["n3", "n4"]]
@@ -93,3 +94,12 @@ def test_a_kill_that_its_stop_has_used_up_is_unverified(ends, effective):
             event |= dict.fromkeys(("t", "asked", "at", "done"), ends)
     header, *events = journal.events()
     assert judge(scenario(), [header | {"records_effects": True}, *events]).faults[0].effective is effective
+
+
+def test_slow_polls_in_a_roll_distort_no_figure_or_reason():
+    verdict = store.judged(store.files_of("recorded/runs::roll-with-slow-polls", 0))
+    found = {one["name"]: one for one in verdict["expectations"]}
+    assert found["same-id"]["recovery_s"] < 2
+    assert all("'every'" in found[name]["remedy"] for name in ("not-polled", "polled-too-rarely"))
+    assert "stopping" in found["stopping"]["reason"]
+    assert all(one["examined"] for one in found["short-halt"]["coverage"])
