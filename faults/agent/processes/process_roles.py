@@ -97,5 +97,11 @@ def _forwards(script: str, signum: int) -> bool:
     # The kernel's masks do not suffice: bash catches every signal for an EXIT trap, and a shell defers its
     # traps while a program runs in the foreground.
     name = signal.Signals(signum).name.removeprefix("SIG")
-    patterns = (rf"\btrap\b.*\s((SIG)?{name}|{signum})(?![\w>])", r"\bp?kill\b", r"\bwait\b")
-    return all(re.search(pattern, script) for pattern in patterns)
+    traps = re.findall(rf"""\btrap\s+('[^']*'|"[^"]*"|\S+)[\w \t]*\s(?:(?:SIG)?{name}|{signum})\b""", script)
+    outside_traps = script
+    for handler in traps:
+        function = re.escape(handler.strip("'\""))
+        outside_traps = re.sub(rf"(?s)\b{function}\s*(\(\))?\s*{{.*?[\s;]}}", "", outside_traps).replace(
+            handler, ""
+        )
+    return bool(traps and re.search(r"\bp?kill\b", script) and re.search(r"\bwait\b", outside_traps))

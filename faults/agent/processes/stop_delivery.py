@@ -121,7 +121,11 @@ class StopDelivery:
         """Return the principals whose launcher has ended, apparently without forwarding the signal."""
         if self._is_contained or not self._recipients:
             return []
-        roles, is_late = self._roles, now() > self._began + self._node.spec.stop_s / 2
+        roles = self._roles
+        # A script that forwards the signal can have meant only its one program.
+        workers = {pid for pid in roles.programs if set(roles.principals).intersection(roles.ancestors(pid))}
+        may_be_missed = len(set(roles.programs) - roles.log_readers - workers) > 1
+        is_late = may_be_missed and now() > self._began + self._node.spec.stop_s / 2
         unhandled = {pid for pid in roles.programs if self._codes.get(pid, 0) in (None, -self._signum)}
         abandoned = []
         for pid in roles.principals:

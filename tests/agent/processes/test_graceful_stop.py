@@ -14,7 +14,7 @@ from tests.builders.signal_counter import BASE, HOOK, INT, TERM
 
 pytestmark = pytest.mark.lab
 
-FORWARD = "NODE & trap 'sleep 0.3; : > a.hook; kill $!' TERM; wait"
+FORWARD = "trap 'sleep 0.3; : > a.hook; kill $!' TERM; NODE & wait"
 WRAPPERS = {
     "no exec": ("NODE; true", TERM),
     "tee": ("NODE 2>&1 | tee out", TERM),
@@ -24,6 +24,9 @@ WRAPPERS = {
     "timeout": ("exec timeout 1000 NODE", TERM),
     "exit trap": ("trap 'kill $!' EXIT; NODE & wait", TERM),
     "trap that does not forward": ("trap 'exit 0' TERM; NODE & wait", TERM),
+    "trap for a helper": ("sleep 1000 & trap 'kill $!; wait' TERM; NODE; true", TERM),
+    "function for a helper": ("end() { kill $!; wait; }; sleep 1000 & trap end INT TERM; NODE; true", TERM),
+    "function that forwards": ("end() { : > a.hook; kill $!; }; trap end INT TERM; NODE & wait", TERM + HOOK),
     "trap that forwards": (FORWARD + "; wait", TERM + HOOK),
     "trap that forwards and exits": (FORWARD, TERM + HOOK),
     "launcher that forwards": (f'exec ./counter -c "{FORWARD}; wait"'.replace("$", r"\$"), TERM + HOOK),
@@ -46,6 +49,13 @@ def test_a_wrapped_program_gets_one_signal_and_finishes(agent, tmp_path, shell, 
     (tmp_path / "wrapper").write_text(script.replace("NODE", "./counter script a") + "\n")
     assert not stop(agent, tmp_path, shell, "wrapper")["forced"]
     assert (tmp_path / "a.codes").read_text().split() == [str(BASE + received)]
+
+
+def test_a_slow_stop_gets_no_second_signal_after_its_wrapper_has_exited(agent, tmp_path):
+    counter.install(tmp_path)
+    (tmp_path / "script").write_text(counter.SCRIPT.replace("sleep 0.4", "sleep 4.2"))
+    stop(agent, tmp_path, "sh", "-c", "trap 'kill $!' TERM; ./counter script a & wait", stop_s=8)
+    assert (tmp_path / "a.codes").read_text().split() == [str(BASE + TERM)]
 
 
 def test_a_node_can_have_its_own_stop_signal(agent, tmp_path):
