@@ -224,7 +224,14 @@ class LiveJudge:
                 min((t for t in restarts.get(node, ()) if t > last.end), default=-inf) for node in targets
             )
             last.end = max([last.end, *(t for t in starts if t < last.end + BACK_OFF_S)])
+            if now < last.end + BACK_OFF_S and any(self._is_being_replaced(node, now) for node in targets):
+                last.end = inf
         return groups
+
+    def _is_being_replaced(self, node: str, now: float) -> bool:
+        memory = self.history.memory
+        starts = memory.states.starts(node)[-1:] if memory.processes.awaits_start(node, now) else ()
+        return any(start.interrupted == inf and start.began > now - LATER_S for start in starts)
 
     def _standard_tracker(self, expectation: Expectation, groups: list[FaultGroup]) -> LiveRecovery | None:
         group = groups[-1]

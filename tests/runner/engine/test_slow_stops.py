@@ -3,6 +3,7 @@
 import pytest
 
 from tests.builders.simulated_engine import simulated_run
+from tests.runner.engine.test_standard_recovery import WAIVER
 
 RESTART = {"name": "step", "at": "5s", "restart": {"of": "n1", "signal": "term"}}
 RECOVERS = {"after": "faults", "within": "5s", "hold": "3s", "that": "connected"}
@@ -94,3 +95,26 @@ def test_fixed_times_move_only_if_a_postponed_step_would_meet_them(fixed_s, dela
         assert run.end()[0] == "plan"
         starts = {one["step"]: one["start"] - run.when("steady")[0] for one in run.events("step")}
         assert [starts["fixed"], starts["last"]] == pytest.approx([fixed_s + delay_s, 60 + delay_s], abs=0.7)
+
+
+def test_the_replacement_of_a_pod_does_not_use_up_the_deadline_of_a_roll(monkeypatch, tmp_path):
+    roll = {"at": "5s", "restart": ["n1", "n2"], "roll": {}}
+    with simulated_run(
+        monkeypatch, tmp_path, seatrial=2, recovery="10s", timeline=[roll], waive=WAIVER
+    ) as run:
+
+        def replace(*, done: bool) -> None:
+            run.hosts.silent = frozenset(() if done else ["n1"])
+            if not done:
+                run.hosts.emit("exited", node="n1", pid=7, code=0, expected=True)
+            run.hosts.emit("replace", node="n1", version=None, wipe=False, done=done)
+            if done:
+                run.hosts.emit("started", node="n1", pid=9, why="supervisor")
+
+        def schedule() -> None:
+            at = run.when("steady")[0] + 5.1
+            run.clock.at(at, lambda: replace(done=False))
+            run.clock.at(at + STOP_S, lambda: replace(done=True))
+
+        run.clock.at(6.0, schedule)
+        assert run.end()[0] == "plan"
