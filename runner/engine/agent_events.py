@@ -17,7 +17,7 @@ from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
 from runner.networks.base import group_of
 from runner.records.events.nodes import PlaceEvent
-from runner.records.events.observations import SampleEvent
+from runner.records.events.observations import SampleEvent, StopSampleEvent
 from runner.records.events.run import ProgressEvent
 from runner.records.events.union import EVENTS
 from runner.records.events.writing import emit, relay
@@ -72,6 +72,7 @@ class AgentEvents:
         self._restart_due_since: dict[str, float] = {}
         """Node → the time since which its supervisor or a host command has been due to restart it."""
         self._longest_restart_delay_s = 0.0
+        self.is_in_final_stop = False
         self.drops_samples = False
         """Whether a backlog was discarded. Later samples are deltas against it, so they are discarded too."""
         self.loss_reason = ""
@@ -276,6 +277,9 @@ class AgentEvents:
             event, sampled_at, live.driver.link, inferred_reachability, self.runs
         )
         fields["t"] = sampled_at
+        if self.is_in_final_stop:
+            emit(live.write, StopSampleEvent, t=sampled_at, sample=fields)
+            return
         emit(live.write, SampleEvent, **fields)
         live.loads.on_sample(fields["nodes"])
         live.if_reachable(

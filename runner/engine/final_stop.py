@@ -41,7 +41,7 @@ def stop_each_version(live: FinalStopContext, scenario: Scenario) -> None:
     ]
     if not nodes:
         return
-    live.agent_events.drops_samples = True
+    live.agent_events.is_in_final_stop = True
     emit(live.write, ProgressEvent, text=f"stopping {', '.join(nodes)} gracefully")
     emit(live.write, FinalStopEvent, nodes=nodes)
     live.scheduler.stop_for_good(nodes)

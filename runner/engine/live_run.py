@@ -755,8 +755,8 @@ class LiveRun:
         self.finished_plan = self.scheduler.plan  # this also marks the run as finished
         # A sample has only the changes since the previous one, so the samples after a discarded one are
         # useless. Restart the polling to get a full sample. ``swept`` adds a reachability scan to each.
-        if self.agent_events.drops_samples:
-            self.agent_events.drops_samples = False
+        if self.agent_events.drops_samples or self.agent_events.is_in_final_stop:
+            self.agent_events.drops_samples = self.agent_events.is_in_final_stop = False
             self.if_reachable(
                 lambda: self.observation.begin(self.driver, swept=self.reachability.scans_every_sample)
             )

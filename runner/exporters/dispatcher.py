@@ -15,7 +15,17 @@ DRAIN_TIMEOUT_S = 5.0
 """How long the command waits for targets once all trials are over."""
 MEASUREMENTS = frozenset(
     (
-        *("sample", "missed", "beat", "port_beat", "sweep", "streams", "clocks", "clock_check"),
+        *(
+            "sample",
+            "stop_sample",
+            "missed",
+            "beat",
+            "port_beat",
+            "sweep",
+            "streams",
+            "clocks",
+            "clock_check",
+        ),
         *(
             "nat_check",
             "links_check",

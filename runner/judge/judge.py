@@ -6,7 +6,7 @@ import gc
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
-from itertools import islice, takewhile
+from itertools import islice, product, takewhile
 from math import inf
 
 from runner.judge import doubts, recovery, standard_results
@@ -75,6 +75,7 @@ class Case:
     graces: list[Grace] = field(default_factory=list)
     is_interrupted: bool = False
     """Whether the next recovery decides in its place, if it has no result."""
+    is_final_stop: bool = False
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
@@ -173,6 +174,7 @@ def judge(
         (_verdict(case, window, result, index, proofs, units), window)
         for case, (window, result) in zip(cases, results, strict=True)
         if not (case.is_interrupted and result.answer is Answer.UNKNOWN)
+        if not case.is_final_stop or result.answer is Answer.VIOLATED
     )
     expectations, lacking = standard_results.merged(
         (with_context(queries.explain(one, window), window, scenario, index) for one, window in judged),
@@ -414,10 +416,10 @@ def _cases(
 
 
 def _standard_case(standard: StandardFrame, excuses: RunExcuses) -> Case:
-    expectation, frame, is_interrupted = standard
+    expectation, frame, is_interrupted, is_final_stop = standard
     window = Window(expectation, excuses.added_to(frame, expectation.phase))
     if expectation.phase != "after":
-        return Case(window, expectation.name)
+        return Case(window, expectation.name, is_final_stop=is_final_stop)
     stages = recovery.stage_windows(window) if frame.spans else {}
     return Case(window, f"{expectation.name} ({frame.occurrence})", stages, is_interrupted=is_interrupted)
 
@@ -486,6 +488,9 @@ def _replay(
     stop_conditions: Sequence[WatchedCondition],
     units: Mapping[str, float],
 ) -> None:
+    final = [case.window for case in cases if case.is_final_stop]
+    cases = [case for case in cases if not case.is_final_stop]
+    stop_samples: list[Event] = []
     windows = [window for case in cases for window in case.windows() if window.frame.spans]
     claims = [case.window for case in cases if case.window.frame.spans and case.window.phase != "before"]
     for number, event in enumerate(journal, 1):
@@ -496,6 +501,8 @@ def _replay(
             _check_run_end(claims, history, units)
             claims = []
         try:
+            if event["event"] == "stop_sample":
+                stop_samples.append({**event["sample"], "event": "sample"})
             snapshots = history.feed(event)
         except (KeyError, TypeError, ValueError, AttributeError, IndexError) as e:
             raise JournalError(
@@ -503,7 +510,7 @@ def _replay(
             ) from None
         for snapshot in snapshots:
             peers.feed(snapshot)
-            for window in windows:
+            for window in (*windows, *final):
                 if window.wants(snapshot.t):
                     window.feed(_window_view(window, history, snapshot, units, until=snapshot.t))
             for condition in stop_conditions:
@@ -512,6 +519,12 @@ def _replay(
     for window in windows:
         _finish_if_ended(window, inf, history, units)
     _check_run_end(claims, history, units)
+    for sample in stop_samples if final else ():  # last, so that no other window meets the stopping nodes
+        for snapshot, window in product(history.feed(sample), final):
+            if window.wants(snapshot.t):
+                window.feed(_window_view(window, history, snapshot, units, until=snapshot.t))
+    for window in final:
+        _finish_if_ended(window, inf, history, units)
 
 
 def _check_run_end(windows: Iterable[Window], history: History, units: Mapping[str, float]) -> None:

@@ -18,6 +18,7 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
 from runner.records.standard_checks import AppliedWaiver
 from runner.scenario.model import All, Expectation, Network, Scenario
+from runner.scenario.standard_checks import ON_BLOCKS
 from runner.scenario.waivers import conditions, for_steps, without_nodes
 
 
@@ -39,6 +40,8 @@ class StandardFrame(NamedTuple):
     frame: Frame
     is_interrupted: bool = False
     """Whether a fault began before the window closed, so that the next recovery can decide in its place."""
+    is_final_stop: bool = False
+    """Whether it lasts from the end of observation until the final stop has ended. Only a failure counts."""
 
 
 def fault_groups(ends: Iterable[tuple[Occurrence, float | None]]) -> list[FaultGroup]:
@@ -99,6 +102,12 @@ def standard_frames(
         index.judged_until > index.closed and conditions(expectation)[0].predicate.name == "no_crash"
     )
     waived_until = frame.closes - 2 * frame.sample_s if judges_final_stop else frame.closes
+    if index.judged_until > index.observed_until and conditions(expectation)[0].predicate.name in ON_BLOCKS:
+        opens, closes = frame.closes, index.judged_until
+        part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
+        last_steps = {fault.step for group in groups[-1:] for fault in group.faults}  # their damage may last
+        if conditions(owed := for_steps(expectation, last_steps, scenario.network)):
+            yield StandardFrame(owed, replace(part, run_end=closes, event_period=None), is_final_stop=True)
     for opens, closes, steps in _waiver_periods(expectation, groups, frame, waived_until):
         part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
         events_until = index.judged_until if closes == frame.closes else closes

@@ -54,7 +54,7 @@ class UncheckedDamage:
                 self._ends = _end_windows(expectation, scenario, index, proofs)
             elif _check_of(expectation) in KINDS:
                 frames = standard_frames(expectation, scenario, index, proofs, units)
-                self._safety += (Window(one, excuses.added_to(frame, "always")) for one, frame, _ in frames)
+                self._safety += (Window(one, excuses.added_to(frame, "always")) for one, frame, *_ in frames)
         self.windows = [*self._safety, *self._ends]
 
     def violated_checks(self) -> dict[str, Incident]:

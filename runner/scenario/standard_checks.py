@@ -42,7 +42,7 @@ _INVARIANTS = {
     "linearizable": "linearizable history",
     "available": "quorum available",
 }
-_ON_BLOCKS = ("no_conflict", "never_back")
+ON_BLOCKS = ("no_conflict", "never_back")
 _NEEDS = {
     "agree": "no node reports 'head', 'height' or another point",
     "progress": "no node reports 'height' or 'finalized'",
@@ -117,11 +117,11 @@ def standard_checks(scenario: Scenario) -> StandardChecks:
     if_observed = {}
     for check, name in _INVARIANTS.items():
         parts = [one for one in left if one.predicate.name == check]
-        missing = MISSING if check in (*_ON_BLOCKS, "no_stale_read", "linearizable") else 0.0
+        missing = MISSING if check in (*ON_BLOCKS, "no_stale_read", "linearizable") else 0.0
         expectations += expectation(name, parts, phase="always", missing=missing)
         if (
             parts
-            and check in _ON_BLOCKS
+            and check in ON_BLOCKS
             and (gap := _lacking(scenario, check, vars(parts[0].predicate)["fact"]))
         ):
             if_observed[name] = gap
@@ -213,7 +213,7 @@ def _on_fact(
     by_group = _queries(scenario.network)
     declaring = [group for group, queries in by_group.items() if fact in provides(queries)]
     reporting = tuple(group for group in declaring if f"{group}.{fact}" not in scenario.derived.unreported)
-    if not reporting and check.name in _ON_BLOCKS:  # a fact that appears late is still held to them
+    if not reporting and check.name in ON_BLOCKS:  # a fact that appears late is still held to them
         reporting = tuple(declaring)
     if reporting:
         yield _named(check(fact=fact, of=None if len(reporting) == len(by_group) else reporting, **fields))

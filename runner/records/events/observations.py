@@ -52,6 +52,13 @@ class SampleEvent(FromHost):
     resources: NotRequired[Mapping[str, Sequence[int] | None]]
 
 
+class StopSampleEvent(Stamped):
+    """A sample from the final stop, which only the checks for conflicts and rollbacks examine."""
+
+    event: NotRequired[Literal["stop_sample"]]
+    sample: Mapping[str, Any]
+
+
 class MissedEvent(Stamped):
     """Seatrial failed to take a sample or a measurement."""
 

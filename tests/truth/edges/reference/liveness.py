@@ -66,7 +66,7 @@ def recovery_range_s(script: Script, phase: str) -> tuple[float, float]:
     limit_s = FAILOVER_S if phase == "during" else script.within_s
     if script.is_healthy:
         return 0.0, limit_s
-    relapse_s = _notice_s(script) + blur_s(script) + RESOLUTION_S * (phase == "after")
+    relapse_s = _notice_s(script) + blur_s(script) + (RESOLUTION_S + script.every_s) * (phase == "after")
     counts = (
         script.lasts_s + script.block_s * (script.topic == "halt") > relapse_s
         and script.until + _settle_s(script) < closes
