@@ -38,3 +38,12 @@ def test_chain_that_forgets_everything_loses_writes_but_serves_again(tmp_path, m
     assert 0 < ended.verdict["workload"]["evm"]["lost"] < ended.verdict["workload"]["evm"]["acknowledged"]
     texts = [path.read_text(errors="replace") for path in tmp_path.rglob("*") if path.is_file()]
     assert not any(KEY[:16] in text for text in (*texts, str(ended)))
+
+
+def test_missed_steady_state_says_why_the_funding_failed(tmp_path, monkeypatch):
+    monkeypatch.setenv("FUNDS", KEY[::-1])
+    network = SCENARIO[SCENARIO.index("network:") : SCENARIO.index("expect:")]
+    (tmp_path / "s.yaml").write_text(f"seatrial: 2\nrecovery: 10s\n{network}")
+    ended = seatrial("run", str(tmp_path / "s.yaml"), "--out", str(tmp_path), "--json", within_s=110)
+    assert ended.verdict["verdict"] == "inconclusive"
+    assert PrivateKey(bytes.fromhex(KEY[::-1])).public_key.to_address() in str(ended.verdict["reasons"])
