@@ -109,7 +109,9 @@ class Signal:
                 periods.pop()
         if seen is Seen.FAILED and finding.excess:  # it has lasted, so the passes since its start were none
             since = finding.excess.since
-            while periods and periods[-1].seen in (Seen.MET, Seen.EARLY) and periods[-1].end >= since:
+            while (
+                periods and periods[-1].seen in (Seen.MET, Seen.EARLY, Seen.GAP) and periods[-1].end >= since
+            ):
                 start = max(periods[-1].start, since)
                 if start > periods[-1].start:
                     periods[-1].end = max(periods[-1].start, start - self.sample_s)

@@ -282,6 +282,9 @@ class Window:
         # A sample up to the window's end counts even if a later event was journaled first and closed it.
         elif t <= self.end + EPSILON or not (self.finished or self.is_over(t)):
             self._feed_tracks(view)
+            if self.phase == "after":  # a slow poll from before the window is no witness, but it can refute
+                undecided = (one for one in self._refutable if one.last and one.last.answer is Answer.UNKNOWN)
+                self._look_for_counterexamples(undecided, view)
         elif self._follows(t):
             # Forbidden events no longer count.
             findings = [
@@ -297,7 +300,11 @@ class Window:
             return
         self._feed_cumulative(self._edge_tracks, view)
         if answered < view.seam:
-            for track in self._refutable:
+            self._look_for_counterexamples(self._refutable, view)
+
+    def _look_for_counterexamples(self, tracks: Iterable[Track], view: View) -> None:
+        if period := self.frame.event_period:
+            for track in tracks:
                 if finding := track.look_for_counterexample(replace(view, since=period[0])):
                     self._record_nodes(view.now.t, finding)
 

@@ -5,6 +5,7 @@ from math import inf
 
 import pytest
 
+from tests.truth.edges.generator import random_script
 from tests.truth.edges.properties import broken_properties, simulate
 from tests.truth.edges.scripts import NODES, Fault, Script, Spells
 from tests.truth.properties import INDECISIVE, WORSE_IS_BETTER
@@ -89,3 +90,16 @@ def test_a_better_verdict_of_a_larger_leak_is_reported():
 
 def test_random_runs_give_no_wrong_result():
     assert [one for one in edge_seeds(range(60)).failures if one.broken != INDECISIVE] == []
+
+
+FOUND = {
+    "rewrite in a slow poll across the end of a request": 11862,
+    "leak below start-up peaks, with a stall at the deadline": 12796,
+    "leak below start-up peaks, with a stall before it is certain": 13028,
+    "late host of a restarted node": 12987,
+}
+
+
+@pytest.mark.parametrize("seed", FOUND.values(), ids=FOUND)
+def test_runs_that_were_once_misjudged(seed):
+    assert not list(broken_properties(simulate(random_script(seed))))

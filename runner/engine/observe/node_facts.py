@@ -108,6 +108,9 @@ class QueryState:
         # The outcome is True for a success, a text for a failure, and None if no response has come.
         outcome = sample.get("answers", {}).get(key)
         if outcome is None:
+            if self.is_responsive is False and key in sample.get("unreported", ()):
+                self._set_status(None, NO_RESPONSE_YET)  # its host is late, and the node may be back
+                return True
             return self._on_missed_poll()
         self._unanswered_samples = 0
         self.has_completed = True

@@ -427,6 +427,8 @@ class SampleMerger:
         self._late_changes: dict[str, Mapping[str, Any]] = {}
         """Host → the changes from its late samples."""
         self._sampled_at: dict[str, float] = {}
+        self._host_of_query: dict[str, str] = {}
+        self._overdue_s = 2.5 * every_s
         self._latest_at = self._merged_until = -inf
 
     def take(self, host: str, sample: Mapping[str, Any]) -> list[dict[str, Any]]:
@@ -460,6 +462,9 @@ class SampleMerger:
         times = {host: sample["at"] for host, sample in samples.items()}
         self._sampled_at |= times
         merged["at"], merged["hosts"] = min(times.values()), {host: times.get(host) for host in self._hosts}
+        self._host_of_query |= {key: host for host, one in samples.items() for key in one.get("answers", ())}
+        if overdue := {host for host, at in self._sampled_at.items() if merged["at"] - at > self._overdue_s}:
+            merged["unreported"] = {key: host for key, host in self._host_of_query.items() if host in overdue}
         # ``swept`` is the time up to which reachability is known from heartbeats.
         merged["swept"] = merged["at"] - KNOWN_AFTER_S
         merged["took_s"] = max(one["at"] + one.get("took_s", 0.0) for one in samples.values()) - merged["at"]

@@ -128,16 +128,24 @@ def _beyond_since(
     except Incomparable:
         return {}
     since: dict[str, float] = {}
+    beyond: set[str] = set()
     for sample in [view.now, *(one for one in reversed(view.memory.recent_samples) if one.t < view.now.t)]:
         if not limits:
             break
         values = numbers(sample)
+        # A long time without a reading may separate two peaks.
         limits = {
-            node: limit for node, limit in limits.items() if sign * (values.get(node, limit) - limit) > 0
+            node: limit
+            for node, limit in limits.items()
+            if node in beyond or since.get(node, view.now.t) - sample.t <= levels[node].peak_s / 2
         }
-        since |= dict.fromkeys(limits, sample.t)
+        beyond = {node for node, limit in limits.items() if sign * (values.get(node, limit) - limit) > 0}
+        since |= dict.fromkeys(beyond, sample.t)
         limits = {
-            node: limit for node, limit in limits.items() if view.now.t - sample.t < levels[node].peak_s
+            node: limit
+            for node, limit in limits.items()
+            if node in beyond or (node in sample.nodes and sample.nodes[node].answers is None)
+            if view.now.t - since.get(node, view.now.t) < levels[node].peak_s
         }
     return since
 

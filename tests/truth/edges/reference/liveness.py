@@ -54,7 +54,7 @@ def is_available(script: Script) -> bool | None:
     if not script.is_standard:
         periods.append((script.ended + script.boot_s + blur_s(script), script.over))
     longest_s = max((min(b, script.until) - max(a, script.at) for a, b in periods), default=0.0)
-    is_long = longest_s > script.within_s + blur_s(script) + script.every_s - ROUND_S
+    is_long = longest_s > script.within_s + blur_s(script) + script.every_s  # polls blur both ends
     return False if is_long and not script.is_disturbed else None
 
 
