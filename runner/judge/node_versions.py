@@ -12,8 +12,9 @@ UNNAMED = "initial"
 
 def versions_at(index: JournalIndex, network: Network, times: Mapping[str, float]) -> dict[str, str]:
     """Return each node's version at its time in ``times``, if the run had several versions to tell apart."""
-    starts = [event for event in index.lifecycle_events if event["event"] == "started"]
-    started_at = {one["node"]: one["t"] for one in starts if one["t"] <= times.get(one["node"], -1.0)}
+    starts = [(one["t"], one["node"]) for one in index.lifecycle_events if one["event"] == "started"]
+    starts += [(one["t"], one["node"]) for one in index.replacements if one["done"]]  # it may exit unseen
+    started_at = {node: t for t, node in sorted(starts) if t <= times.get(node, -1.0)}
     has_upgrade = any(change.state.get("versions") for change in index.model_timeline.changes)
     are_named = has_upgrade or len({group.version for group in network.groups if group.version}) > 1
     versions = {}

@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from types import SimpleNamespace
 from xml.etree import ElementTree as ET
 
 import pytest
@@ -10,7 +11,8 @@ from runner.campaigns.gate import folder as gates
 from runner.campaigns.gate.damage import no_damage
 from runner.campaigns.gate.decision import decide
 from runner.judge.findings import advice
-from runner.judge.judge import judge
+from runner.judge.judge import index_of, judge
+from runner.judge.node_versions import versions_at
 from runner.judge.observed.hashes import short
 from runner.judge.remedies import fitted
 from runner.records.blind_spots import Incident
@@ -187,3 +189,11 @@ def test_a_gate_does_not_deny_waived_damage():
     (result,) = results("a", "+")
     rule = no_damage([replace(result, incidents=(Incident("crash", 1.0, ("n1",), "", waived=True),))])
     assert rule.support == ["only 1 waived incident recorded in 1 trial"]
+
+
+def test_a_replaced_container_that_exits_before_it_is_seen_has_the_new_version():
+    journal = Journal(World(names(4)), 20).model(8, {"versions": {"n1": "new"}})
+    journal.add("replace", 10, node="n1", version="new", wipe=False, done=True)
+    index, _ = index_of(journal.events())
+    network = SimpleNamespace(groups=[SimpleNamespace(members=["n1"], version="old")])
+    assert [versions_at(index, network, {"n1": t})["n1"] for t in (9, 11)] == ["old", "new"]
