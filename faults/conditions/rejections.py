@@ -1,4 +1,4 @@
-"""The condition of a cut link whose senders are told that their packets are refused."""
+"""The condition of a cut link that rejects packets instead of dropping them."""
 
 from __future__ import annotations
 
