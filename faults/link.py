@@ -115,7 +115,8 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
 
     def added_delay_s(self) -> float:
         """Return the delay plus the jitter."""
-        return super().condition().delay_s + super().condition().jitter_s
+        shaping = super().condition()
+        return shaping.delay_s + shaping.jitter_s
 
     def claims(self) -> frozenset[str]:
         """Require evidence that packets are shaped as specified, unless every setting is zero."""

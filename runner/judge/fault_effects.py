@@ -135,9 +135,10 @@ def _ports(index: JournalIndex, occurrence: Occurrence) -> str:
 
 
 def _shaped_ports(index: JournalIndex, occurrence: Occurrence) -> str:
-    has_ports = any(check.get("port") and check["trial"] == occurrence.name for check in index.links)
+    if not any(check.get("port") and check["trial"] == occurrence.name for check in index.links):
+        return ""
     senders, problem = _senders(index, occurrence)
-    return (problem or "no node used the shaped ports on these links") if has_ports and not senders else ""
+    return "" if senders else problem or "no node used the shaped ports on these links"
 
 
 def _twins(index: JournalIndex, occurrence: Occurrence) -> str:
