@@ -33,6 +33,7 @@ class Program(TypedDict):
     sha256: str | None
     version: NotRequired[str | None]
     why: NotRequired[str]
+    child: NotRequired[bool]
 
 
 class RunEvent(Stamped):
