@@ -259,21 +259,28 @@ class Evaluation:
 
     def awaits_end_of_leak(self, t: float) -> bool:
         """Return whether a leak must be watched at ``t``, to see whether it outlasts its excuses."""
-        if not self._leak:
-            return False
         frame = self.frame
+        if self._has_open_excess:
+            return True
+        if not self._leak or self.late_recovery.has_lasted:
+            return False
         doubt = times_of(frame.excuses, "doubt", "liveness") | times_of(frame.excuses, "delay", "liveness")
         certain_s = (self._leak - doubt - frame.others.active).total - frame.sample_s
         return t < self._followed_until or not exceeds_resolution(certain_s, frame.sample_s)
 
+    @property
+    def _has_open_excess(self) -> bool:
+        """Whether an amount that is no failure yet has been above its limit since before the close."""
+        excesses = (one.finding.excess for one in self.signal.periods[-1:] if one.seen is not Seen.FAILED)
+        return any(excess and excess.since <= self.frame.closes for excess in excesses)
+
     def _awaits_end(self, last: Period, t: float) -> bool:
         """Return whether something began in the window that is a failure only if it lasts."""
-        closes, excess = self.frame.closes, last.finding.excess
         if last.seen is not Seen.FAILED:
-            return excess is not None and excess.since <= closes and self.recovery.start is not None
+            return self._has_open_excess and self.recovery.start is not None
         had_recovered = self.recovery.has_lasted or (self.recovery.relapse is not None and bool(self._leak))
         lead_s = resolution_s(self.frame.sample_s) + self.frame.sample_s if self._leak else 0.0
-        is_excused = self.frame.excused_from - lead_s <= last.start <= closes
+        is_excused = self.frame.excused_from - lead_s <= last.start <= self.frame.closes
         return had_recovered and is_excused and t < self._followed_until
 
     @cached_property

@@ -8,7 +8,8 @@ from statistics import median
 
 from runner.judge.expressions import predicates, progress_fact
 from runner.judge.findings.finding import Answer
-from runner.judge.findings.spans import Span
+from runner.judge.findings.spans import Span, Spans
+from runner.judge.observed.node_states import Duty
 from runner.judge.observed.time_series import Series
 from runner.judge.sample_results import EPSILON, runs
 from runner.judge.window import Track, Window
@@ -62,20 +63,25 @@ def _is_usual(grace: Window, track: Track, start: float, end: float) -> bool:
     """Return whether no target's fact paused for longer in a period than it did before the faults."""
     memory, fact, sample_s = grace.memory, progress_fact(track.that), grace.frame.sample_s
     interval, highs = memory.interval(fact), memory.highs(fact)
-    targets = {
-        id(highs[node]): highs[node] for node in (track.last.nodes if track.last else ()) if node in highs
-    }
+    nodes = [node for node in (track.last.nodes if track.last else ()) if node in highs]
+    stops = {node: tuple(memory.states.exempt(node, Duty.KEEP_UP).overlapping(start, end)) for node in nodes}
+    if all(stops.values()):  # the chain halted with them
+        stops = dict.fromkeys(nodes, ())
+    targets = {(id(highs[node]), stops[node]): highs[node] for node in nodes}
     if not (interval and targets) or any(getattr(one, "rate", None) for one in predicates(track.that)):
         return False
     poll_s = max(sample_s, memory.visibility.poll_interval_s(fact))
     # A poll can just miss a block, unless blocks are much more frequent than polls.
     slack_s = sample_s / 2 + (poll_s if interval.unit_s > 0.75 * poll_s else 0.0)
     steady_from = grace.frame.zero - grace.frame.stall_s
-    for series in targets.values():
+    for (_, stopped), series in targets.items():
         pauses = _pauses(series)
         before = (b - a + sample_s / 2 for a, b in pauses[1:] if steady_from <= b <= memory.first_fault)
         usual_s = max([interval.rise_s + slack_s, *before])
-        if any(b - a > usual_s for a, b in pauses if b > start and a <= end):
+        owed = (
+            part for a, b in pauses if b > start and a <= end for part in Spans([(a, b)]) - Spans(stopped)
+        )
+        if any(b - a > usual_s for a, b in owed):
             return False
     return True
 

@@ -40,6 +40,7 @@ from runner.judge.node_results import NodeResults
 from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.snapshot import Snapshot
 from runner.judge.observed.visibility import exceeds_resolution
+from runner.judge.paused_leaks import PausedLeaks
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.signals import Signal
 from runner.predicates.predicate import Answer, Finding
@@ -78,6 +79,7 @@ class Track:
     exempted_failure: str = ""
     """The first failure that did not count because its node was stopping."""
     hidden: HiddenRecoveries = field(default_factory=HiddenRecoveries)
+    leaks: PausedLeaks = field(default_factory=PausedLeaks)
 
     @property
     def awaits_witness(self) -> bool:
@@ -117,6 +119,12 @@ class Track:
         """Return whether a cumulative condition needs this sample: for ``where``, or to date a failure."""
         return self.has_where or (self.first_violated is None and not is_clean(self.that, view))
 
+    def finding_at(self, view: View) -> Finding:
+        """Evaluate the condition on the next sample, without recording the result."""
+        finding = evaluate(self.that, view)
+        is_recovery = view.phase == "after" and not view.is_failover
+        return (self.source or self).leaks.carry(finding, view) if is_recovery else finding
+
     def evaluate(self, view: View) -> Finding:
         """Evaluate the condition on a sample, record the result and return it."""
         source, latest = self.source, self.sample_results[-1:]
@@ -125,7 +133,7 @@ class Track:
         if source and source.last and source.sample_results[-1].t == view.now.t:
             self.last = source.last
         else:
-            self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
+            self.last = self.finding_at(view if self.since is None else replace(view, since=self.since))
         self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.sample_results, view.now.t, self.last)
@@ -263,9 +271,10 @@ class Window:
         ):
             return True
         joint = self.so_far(self.joint_track)
-        is_missed = joint.recovery.start is None and not joint.late_recovery.has_lasted
-        if is_missed and any(self.so_far(track).awaits_end_of_leak(t) for track in self._sampled):
+        is_late = joint.recovery.start is None
+        if is_late and any(self.so_far(track).awaits_end_of_leak(t) for track in self._sampled):
             return True
+        is_missed = is_late and not joint.late_recovery.has_lasted
         return t < self.frame.excused_from and (is_missed or joint.awaits_recurrence(joint.recovery))
 
     def feed(self, view: View) -> None:
@@ -288,7 +297,7 @@ class Window:
         elif self._follows(t):
             # Forbidden events no longer count.
             findings = [
-                track.last if track.is_irreversible and track.last else evaluate(track.that, view)
+                track.last if track.is_irreversible and track.last else track.finding_at(view)
                 for track in self._sampled
             ]
             for track, finding in self._feed_signals(t, findings, conjunction(applicable(findings))).items():

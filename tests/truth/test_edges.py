@@ -97,6 +97,12 @@ FOUND = {
     "leak below start-up peaks, with a stall at the deadline": 12796,
     "leak below start-up peaks, with a stall before it is certain": 13028,
     "late host of a restarted node": 12987,
+    "leak below start-up peaks at a node that is then paused": 23047,
+    "leak at a node that is paused as the window closes": 25355,
+    "leak with a stall, and then a pause": 22981,
+    "leak beneath recurring peaks, with a stall": 24150,
+    "healthy roll with rare polls": 13688,
+    "block from before a kill": 11633,
 }
 
 

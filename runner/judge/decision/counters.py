@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from math import inf
 from typing import TYPE_CHECKING
 
+from runner.judge.decision.time_alignment import current_from, precision_s
 from runner.judge.observed.time_series import COUNTER_SUFFIX
 
 if TYPE_CHECKING:
@@ -62,6 +64,20 @@ def new_values(view: View, fact: str) -> Mapping[str, Series[float]]:
     """Return for each node the series whose rises are progress: its running maximum, or its count."""
     highs, counts = view.memory.highs(fact), counters(view, fact)
     return {**highs, **counts} if counts else highs
+
+
+def reports_of_old_blocks(view: View, fact: str, since: float) -> dict[str, float]:
+    """Return the dates of first reports after a stop whose rise may be from before that stop."""
+    memory, series, dates = view.memory, view.memory.series(fact), {}
+    for node in memory.down.keys() & series.keys():
+        for stopped, back in memory.down[node]:
+            if back is None or not stopped + precision_s(memory, fact) < since <= back:
+                continue
+            date = current_from(memory, node, fact, back)
+            top = memory.highest((fact,), round(stopped + precision_s(memory, fact), 1))
+            if date <= view.now.t and (series[node].at(date) or inf) <= (top or 0.0):
+                dates[node] = date
+    return dates
 
 
 def _counts_from_zero(view: View, fact: str, node: str, high: Series[float]) -> bool:

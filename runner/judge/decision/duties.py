@@ -21,6 +21,11 @@ def owes_no_response(view: Instant, node: str) -> Spans:
     return view.memory.states.exempt(node, Duty.RESPOND)
 
 
+def running_s(view: Instant, node: str, since: float) -> float:
+    """Return for how long a node's process has run from ``since`` until now."""
+    return view.now.t - since - view.memory.states.spans(node, State.STOPPED).clip(since, view.now.t).total
+
+
 def owes_no_progress(view: Instant, node: str) -> Spans:
     """Return the times at which a node need not keep up."""
     return view.memory.states.exempt(node, Duty.KEEP_UP)

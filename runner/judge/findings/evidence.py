@@ -75,6 +75,7 @@ class Excess(NamedTuple):
     since: float
     unsettled: Gap | None = None
     """Why the window cannot hold if it ends now: the excess is more than the healthy network showed."""
+    nodes: tuple[str, ...] = ()
 
 
 def joined(excesses: Iterable[Excess | None]) -> Excess | None:
@@ -83,7 +84,9 @@ def joined(excesses: Iterable[Excess | None]) -> Excess | None:
     if not present:
         return None
     return Excess(
-        min(one.since for one in present), next((one.unsettled for one in present if one.unsettled), None)
+        min(one.since for one in present),
+        next((one.unsettled for one in present if one.unsettled), None),
+        tuple(node for one in present for node in one.nodes),
     )
 
 

@@ -12,7 +12,7 @@ from pydantic import Field, model_validator
 
 from faults.fields import DurationField, problem
 from runner.judge.decision import duties, observations
-from runner.judge.decision.counters import counters, is_position, new_values
+from runner.judge.decision.counters import counters, is_position, new_values, reports_of_old_blocks
 from runner.judge.decision.time_alignment import current_from, max_age_s, precision_s, settling_s
 from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.judge.findings.share import PercentField, names, parse_share
@@ -348,6 +348,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         stops = duties.progress_exemptions(view, recent) if self.gain or not view.has_deadline else {}
 
         top = (self.gain and view.has_deadline and view.memory.highest((self.fact,), earliest)) or inf
+        is_recovery = view.phase == "after" and self.gain is None and self.fact in _CHAIN_FACTS
+        late_reports = reports_of_old_blocks(view, self.fact, earliest) if is_recovery else {}
 
         def measure(node: str, values: Series[float] | None) -> Rise | None:
             start = earliest
@@ -358,6 +360,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
                 start = current_from(view.memory, node, self.fact, stops[node][-1][1])
             elif view.phase == "during" or view.is_failover or (self.gain and node not in stops):
                 start = current_from(view.memory, node, self.fact, start)
+            elif node in late_reports:
+                start = late_reports[node]
             if demand.speed and view.phase == "after" and values:  # omit the stall and the jump that ends it
                 start = rise_at if (rise_at := _next_rise(values, start)) < inf else start
             if (key := (id(values), start)) not in cache:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from faults.bounds import Incomparable, absolute, as_number
 from faults.fields import Bound, Relative
+from runner.judge.decision import duties
 from runner.judge.decision.counters import PACE_FACTOR, is_position
 from runner.judge.decision.time_alignment import polled_at, polls_before
 from runner.judge.findings.evidence import Excess, Gap, NodeEvidence, Observed
@@ -96,7 +97,9 @@ def baselines(
     if known.at != view.now.t:
         known.beyond_since = _beyond_since(view, bound, known.levels, numbers)
         lasting = {
-            n for n, since in known.beyond_since.items() if view.now.t - since >= known.levels[n].peak_s
+            n
+            for n, since in known.beyond_since.items()
+            if duties.running_s(view, n, since) >= known.levels[n].peak_s
         }
         known.at = view.now.t
         known.values = {n: level.usual if n in lasting else level.peak for n, level in known.levels.items()}
@@ -110,8 +113,8 @@ def peak_in_progress(view: View, bound: Bound, node: str) -> Excess | None:
         return None
     since = known.beyond_since[node]
     text = f"{node} missed {bound} from {view.at(since)} on, for longer than in any peak before the faults"
-    is_unusual = view.now.t - since > known.levels[node].seen_s
-    return Excess(since, Gap(text, "lengthen the window") if is_unusual else None)
+    is_unusual = duties.running_s(view, node, since) > known.levels[node].seen_s
+    return Excess(since, Gap(text, "lengthen the window") if is_unusual else None, (node,))
 
 
 def _beyond_since(
@@ -145,7 +148,7 @@ def _beyond_since(
             node: limit
             for node, limit in limits.items()
             if node in beyond or (node in sample.nodes and sample.nodes[node].answers is None)
-            if view.now.t - since.get(node, view.now.t) < levels[node].peak_s
+            if duties.running_s(view, node, since.get(node, view.now.t)) < levels[node].peak_s
         }
     return since
 
