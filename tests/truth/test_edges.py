@@ -103,6 +103,7 @@ FOUND = {
     "leak beneath recurring peaks, with a stall": 24150,
     "healthy roll with rare polls": 13688,
     "block from before a kill": 11633,
+    "connections read just after a fast restart": 9433,
 }
 
 

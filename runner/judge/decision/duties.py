@@ -58,8 +58,11 @@ def when_connections_were_read(view: Instant) -> Snapshot:
     now, states = view.now, view.memory.states
     starting = {
         node: now.nodes[node]._replace(status="starting")
-        for node in (states.unsettled(now.t, now.t) if now.took_s and not view.has_deadline else ())
-        if any(start.responded == now.t < start.grace_end for start in states.starts(node))
+        for node in (() if view.has_deadline else states.unsettled(now.t, now.t))
+        for start in states.starts(node)
+        if start.responded == now.t < start.grace_end
+        # After a restart between two samples, an unchanged response has no recorded time.
+        if now.took_s or start.commanded > now.t - view.sample_s
     }
     return replace(now, nodes={**now.nodes, **starting}) if starting else now
 
