@@ -266,7 +266,8 @@ class Evaluation:
             return False
         doubt = times_of(frame.excuses, "doubt", "liveness") | times_of(frame.excuses, "delay", "liveness")
         certain_s = (self._leak - doubt - frame.others.active).total - frame.sample_s
-        return t < self._followed_until or not exceeds_resolution(certain_s, frame.sample_s)
+        overdue = frame.deadline + frame.stalls.lost_s(frame.opens, t) + 2 * frame.sample_s
+        return t < max(self._followed_until, overdue) or not exceeds_resolution(certain_s, frame.sample_s)
 
     @property
     def _has_open_excess(self) -> bool:

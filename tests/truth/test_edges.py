@@ -101,6 +101,7 @@ FOUND = {
     "leak at a node that is paused as the window closes": 25355,
     "leak with a stall, and then a pause": 22981,
     "leak beneath recurring peaks, with a stall": 24150,
+    "leak with a stall that moves the deadline past a later fault": 35305,
     "healthy roll with rare polls": 13688,
     "block from before a kill": 11633,
     "connections read just after a fast restart": 9433,
