@@ -127,4 +127,6 @@ def _falls_between_windows(run: Run) -> bool:
 def _is_better(script: Script, severe: ExpectationVerdict, mild: ExpectationVerdict) -> bool:
     if severe.verdict == mild.verdict == "held" and severe.recovery_s is not None and mild.recovery_s:
         return severe.recovery_s < mild.recovery_s - script.block_s - script.every_s
+    if mild.verdict == "unknown" and script.topic == "halt" and not _is_decidable(script):
+        return False  # a longer halt shifts the later blocks, and so changes which of them a poll sees
     return RANK[severe.verdict] > RANK[mild.verdict]
