@@ -105,6 +105,7 @@ FOUND = {
     "healthy roll with rare polls": 13688,
     "block from before a kill": 11633,
     "connections read just after a fast restart": 9433,
+    "baseline that begins inside a usual gap": 4640,
 }
 
 

@@ -68,8 +68,11 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
     else:
         baseline = Baseline(all_requests, busy=was_busy, late_s=late_s, by_node=by_node)
 
-    requests = slow_spells.acknowledged(whole)
-    spells = slow_spells.spells(requests, 2 * (baseline.requests.median_ms or 0.0))
+    slow_ms = 2 * (baseline.requests.median_ms or 0.0)
+    earliest = start if load.ready is None else min(start, max(load.ready, start - RESOLUTION_S))
+    earlier = slow_spells.acknowledged((stream, earliest, start) for stream, _, _ in whole)
+    requests = slow_spells.with_whole_first_spell(slow_spells.acknowledged(whole), earlier, slow_ms)
+    spells = slow_spells.spells(requests, slow_ms)
     return replace(
         baseline,
         peak_ms=slow_spells.highest_median_ms(requests, min(recent_s(load, len(recipients)), RESOLUTION_S))

@@ -69,6 +69,13 @@ def spells(requests: Iterable[Request], limit_ms: float) -> list[list[Request]]:
     return [list(run) for is_slow, run in groupby(requests, lambda one: one.ms > limit_ms) if is_slow]
 
 
+def with_whole_first_spell(requests: list[Request], earlier: list[Request], limit_ms: float) -> list[Request]:
+    """Complete a spell that began among the ``earlier`` requests. One that fills them may be the start-up."""
+    head = list(takewhile(lambda one: one.ms > limit_ms, reversed(earlier)))[::-1]
+    is_cut = requests and requests[0].ms > limit_ms and len(head) < len(earlier)
+    return head + requests if is_cut else requests
+
+
 def after_first_spell(requests: Sequence[Request], limit_ms: float) -> Sequence[Request]:
     """Drop the slow requests at the start, unless there are no others."""
     return list(dropwhile(lambda one: one.ms > limit_ms, requests)) or requests

@@ -64,7 +64,7 @@ def recovery_range_s(script: Script, phase: str) -> tuple[float, float]:
     if script.is_disturbed or has_left(script):
         return 0.0, inf
     limit_s = FAILOVER_S if phase == "during" else script.within_s
-    if script.is_healthy:
+    if script.is_healthy or script.node == script.waived_node:
         return 0.0, limit_s
     relapse_s = _notice_s(script) + blur_s(script) + (RESOLUTION_S + script.every_s) * (phase == "after")
     counts = (
