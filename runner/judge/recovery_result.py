@@ -14,6 +14,7 @@ from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.other_faults import EDGE_S
 from runner.judge.refutations import refutation_of
 from runner.judge.sample_results import EPSILON, POLL_MORE, Resolution, SampleResult, unknown
+from runner.judge.signals import Seen
 from runner.judge.window import Frame, Track, Window
 from runner.judge.window_rules import Recovery
 from runner.predicates.predicate import Answer
@@ -114,8 +115,11 @@ def _failure(window: Window, track: Track, evaluation: Evaluation) -> Resolution
         return _violated(f"{text}: {last.finding.reason}", last)._replace(recurs=True)
     if lost := recovery.relapse:
         samples = [sample for sample in samples if sample.t >= lost.lost_at]
+        passes = evaluation.signal.spans(Seen.MET)
         met_again = (
-            one.t for one in track.sample_results if one.t > lost.lost_at and one.answer is Answer.HELD
+            one.t
+            for one in track.sample_results
+            if one.t > lost.lost_at and one.answer is Answer.HELD and one.t in passes
         )
         end = next((f"{t - frame.opens:.1f} s" for t in met_again), "the end of the window")
         text = f"met {_when(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end}"

@@ -106,6 +106,7 @@ FOUND = {
     "block from before a kill": 11633,
     "connections read just after a fast restart": 9433,
     "baseline that begins inside a usual gap": 4640,
+    "slowdown that begins like a usual gap, and then grows": 39346,
 }
 
 

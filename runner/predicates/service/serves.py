@@ -230,13 +230,13 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         if median_ms <= limit_ms or not isinstance(self.latency, float):
             return limit_ms, None
         gaps = UsualGaps.of(load, baseline, self.latency, view)
-        if median_ms > gaps.limit_ms:
-            return limit_ms, None
         last_s = max(2 * gaps.allowed_s, recent_s(load, len(nodes)))
         requests = slow_spells.acknowledged(_recent_spans(load, nodes, view, last_s).values())
         if view.phase == "after" and view.now.t - last_s < view.deadline:  # the outage itself is no gap
             requests = list(slow_spells.after_first_spell(requests, limit_ms))
         is_usual, excess = gaps.explain(requests, limit_ms, view)
+        if median_ms > gaps.limit_ms:
+            return limit_ms, excess if gaps.seemed_usual(requests, limit_ms) else None
         return (gaps.limit_ms if is_usual else limit_ms), excess
 
     def _examine_each(

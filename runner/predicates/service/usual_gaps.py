@@ -10,7 +10,7 @@ from runner.judge.findings.evidence import Excess, Gap
 from runner.judge.observed.block_interval import INTERVALS
 from runner.predicates.chain.progress import Progress
 from runner.predicates.service import slow_spells
-from runner.predicates.service.slow_spells import Request
+from runner.predicates.service.slow_spells import MIN_SPELL, Request
 from runner.workload.history import Baseline, WorkloadHistory
 
 _BLOCKS = Progress(fact="height")
@@ -41,6 +41,11 @@ class UsualGaps(NamedTuple):
             pause_s = min(timing.longest_gap_s, timing.stall_s)
         seen_s = max(baseline.peak_s, peak_ms / 1000)
         return cls(max(factor * peak_ms, 1000 * pause_s), seen_s, max(factor * seen_s, pause_s))
+
+    def seemed_usual(self, requests: Sequence[Request], limit_ms: float) -> bool:
+        """Return whether the latest slow requests began like such a gap, so that they passed at first."""
+        first = [one for spell in slow_spells.spells(requests, limit_ms)[-1:] for one in spell[:MIN_SPELL]]
+        return all(one.ms <= self.limit_ms for one in first)
 
     def explain(self, requests: Sequence[Request], limit_ms: float, view: View) -> tuple[bool, Excess | None]:
         """Return whether the slow requests among those of the last two ``allowed_s`` are such gaps."""
