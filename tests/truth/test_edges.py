@@ -48,6 +48,19 @@ CASES = {
         | {"later": Fault("later", "link", "n2", 9, 11), "zero": 4.4},
         {"always", "after"},
     ),
+    **{
+        f"amount that is released {lasts_s - 12:g} s after a pause across the deadline": (
+            {"topic": "leak", "gauge": "memory", "node": "n2", "at": 2.0, "size": 40, "lasts_s": lasts_s}
+            | {"later": Fault("later", "pause", "n2", 9, 14)},
+            violated,
+        )
+        for lasts_s, violated in ((14, {"always"}), (22, {"always", "after"}))
+    },
+    "peak that a pause prolongs": (
+        {"topic": "leak", "gauge": "memory", "node": "n2", "at": 8.3, "size": 40, "lasts_s": 8.7, "zero": 4.4}
+        | {"later": Fault("later", "pause", "n2", 9, 16), "spells": Spells(-1.8, 2, 0.75, 0.95)},
+        set(),
+    ),
     "peak in a slow poll before the fault": (
         {"topic": "leak", "gauge": "x", "spells": Spells(0.1, 9, 0.85, 1), "zero": 4.35}
         | {"poll_s": FAST | {"n2": 0.8}},
