@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 
+from faults.fields import Targets
 from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
 from runner.engine.genesis import WAIT_S, Genesis
@@ -217,14 +218,18 @@ class Triggers:
         Return the resulting plan, and the reason if the wait timed out (otherwise an empty string).
         """
         finding = self._watch.evaluate(condition, since=opens_s)
+        is_overdue = now > wait_deadline(step.within, plan.scenario.network.units, opens_s)
         if finding.answer is Answer.HELD:
             if self._awaits_graph(step, now):
                 return plan, ""
             new_plan, unmet = self._activate(plan, step, now + LEAD_S)
+            if unmet and not is_overdue and self._may_match_later(step):
+                self._announce(f"start '{step.name}'", unmet, now)
+                return plan, ""
             if unmet or new_plan is not plan:
                 emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
             return new_plan, unmet
-        if now > wait_deadline(step.within, plan.scenario.network.units, opens_s):
+        if is_overdue:
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
             return (
                 plan,
@@ -233,6 +238,12 @@ class Triggers:
             )
         self._announce(f"start '{step.name}'", finding.reason, now)
         return plan, ""
+
+    def _may_match_later(self, step: Step) -> bool:
+        """Return whether a step selects its targets by facts, which some node does not report now."""
+        snapshot = self._watch.history.snapshot
+        has_silent_node = snapshot is not None and not all(node.answers for node in snapshot.nodes.values())
+        return has_silent_node and isinstance(step.fault, Targets) and step.fault.where is not None
 
     def _record_postponement(self, step: Step, due_s: float, start_s: float) -> None:
         """Journal that a step with a fixed time starts more than ``REDRAW_S`` after it was due.

@@ -78,6 +78,16 @@ def test_a_step_waits_for_the_response_that_may_select_its_target(monkeypatch, t
         assert len(run.events("postponed")) == len(run.events("step")) == (why == "plan")
 
 
+@pytest.mark.parametrize(("within", "why"), [("30s", "plan"), ("12s", "abort")])
+def test_a_conditional_step_waits_for_a_silent_target_until_its_deadline(monkeypatch, tmp_path, within, why):
+    step = {"at": "4s", "for": "1s", "isolate": {"of": "n2", "where": "height >= 1"}}
+    waits = {"when": {"up": {"of": "n1"}}, "within": within}
+    with simulated_run(monkeypatch, tmp_path, timeline=[step | waits]) as run:
+        run.clock.at(1.0, lambda: setattr(run.hosts, "late", frozenset({"n2"})))
+        run.clock.at(25.0, lambda: setattr(run.hosts, "late", frozenset()))
+        assert run.end()[0] == why
+
+
 ROLL = {"name": "rolling", "at": "1s", "for": "1s", "isolate": {"of": "nodes"}}
 
 
