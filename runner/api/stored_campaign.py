@@ -19,7 +19,7 @@ from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.run_discovery import FoundRuns, find
 from runner.campaigns.summary import summarize
 from runner.reports.csv_table import BOUNDS, EXPECTATION, tidy_table
-from runner.reports.formatting import clean
+from runner.reports.formatting import clean, count
 from runner.reports.plot import plot, plot_caption
 from runner.reports.plot_cdf import cdf_caption, plot_cdf
 from runner.reports.quantities import Metric, QuantityError, estimates, select
@@ -82,7 +82,7 @@ class Campaign:
         return self.summary
 
     def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self.folder.name}: {len(self.runs)} trials>"
+        return f"<{type(self).__name__} {self.folder.name}: {count(len(self.runs), 'trial')}>"
 
     def expectations(self) -> pd.DataFrame:
         """Return one row per trial and expectation, with the columns of ``seatrial summary --csv``.

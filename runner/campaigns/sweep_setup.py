@@ -15,6 +15,7 @@ from runner.campaigns.model import Gate, Result
 from runner.campaigns.resume import changes
 from runner.campaigns.sweep import Sweep, read
 from runner.limits import MAX_TRIALS
+from runner.reports.formatting import count
 from runner.scenario.model import Scenario
 from runner.scenario.problems import nearest_or_all
 
@@ -47,7 +48,9 @@ def check_size(sweep: Sweep, *, has_budget: bool) -> None:
     if sum(map(len, sweep.values.values())) > MAX_TRIALS:
         raise SetupError(f"the sweep lists more values than the limit of {MAX_TRIALS:,} trials can cover")
     if trials is not None and trials < times:
-        raise SetupError(f"--budget {trials} is too small: one combination needs {times} trials (--times)")
+        raise SetupError(
+            f"--budget {trials} is too small: one combination needs {count(times, 'trial')} (--times)"
+        )
     if not has_budget and sweep.combinations * times > MAX_TRIALS:
         raise SetupError(
             f"the sweep needs {sweep.combinations * times} trials, over the limit of {MAX_TRIALS:,}: "

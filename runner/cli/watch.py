@@ -14,7 +14,7 @@ from runner.api.export_targets import open_exports, outage_reporter, validate_ta
 from runner.cli.shared import console, inputs
 from runner.cli.shared.options import AllowExec, Export, JsonFlag, NetworkFile, Quiet
 from runner.records import exit_codes
-from runner.reports.formatting import clean
+from runner.reports.formatting import clean, count
 
 if TYPE_CHECKING:
     from datetime import datetime
@@ -267,7 +267,7 @@ def _print_header(
     """
     from runner.campaigns.watch.scheduler import wall_clock
 
-    resumed = f"{earlier_trials} trials so far; " if earlier_trials else ""
+    resumed = f"{count(earlier_trials, 'trial')} so far; " if earlier_trials else ""
     console.note(clean(f"{resumed}{out}"))
     local_time = f"{wall_clock().astimezone(hours.zone):%a %H:%M %Z}"
     quiet = f"quiet hours {', '.join(quiet_hours)}; " if quiet_hours else ""

@@ -13,6 +13,7 @@ from runner.campaigns.gate.tally import incomparable, recoveries_of
 from runner.campaigns.model import Baseline, Gate
 from runner.campaigns.statistics import MIN_TRIALS
 from runner.records.run_directory import folder_name
+from runner.reports.formatting import count
 
 NONE = "none"
 """The value of ``--baseline`` that overrides the gate file's baseline with none."""
@@ -138,7 +139,9 @@ def warnings(gate: Gate, baseline: Baseline | None) -> list[str]:
         trial_counts = [len(times) for times in baseline.recoveries.get(series.name, {}).values()]
         problem = incomparable(baseline, series.name, identity)
         if not problem and min(trial_counts, default=MIN_TRIALS) < MIN_TRIALS:
-            problem = f"the baseline has {min(trial_counts)} trials, and a comparison needs {MIN_TRIALS}"
+            problem = (
+                f"the baseline has {count(min(trial_counts), 'trial')}, and a comparison needs {MIN_TRIALS}"
+            )
         if problem:
             warnings.append(
                 f"'slower' cannot be evaluated for {series.name}: {problem}; the gate cannot launch. "
