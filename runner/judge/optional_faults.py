@@ -8,16 +8,19 @@ from runner.judge.fault_verification import Proof
 from runner.scenario.model import Scenario
 from runner.scenario.validation import OPTIONAL, RESOLVED
 
+_PROBED = ("link", "clock")
+"""A failed probe is evidence too. Any evidence of another fault shows that it triggered."""
+
 
 def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[str, Proof]:
-    """Leave out the optional faults that were removed without having triggered, unless no other remains."""
+    """Leave out the optional faults that were removed without a measured effect, unless none remains."""
     kinds = scenario.resolved.get(RESOLVED, {}).get(OPTIONAL, ())
     required = {
         name: proof
         for name, proof in proofs.items()
         if proof.occurrence.kind not in kinds
         or proof.effective is not None
-        or proof.evidence
+        or (proof.evidence and proof.occurrence.kind not in _PROBED)
         or not proof.healed
     }
     return required or proofs

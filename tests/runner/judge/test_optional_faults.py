@@ -1,8 +1,10 @@
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from runner.judge.judge import judge
+from runner.judge.optional_faults import required_proofs
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 
@@ -27,3 +29,15 @@ def test_an_optional_fault_that_never_triggers_leaves_the_result_to_the_others(r
 @pytest.mark.parametrize("change", [{"optional": ()}, {"is_removed": False}, {"is_alone": True}])
 def test_it_is_still_a_gap_if_requested_left_armed_or_alone(change):
     assert verdict(**change).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize(("kind", "is_required"), [("link", False), ("crash_point", True)])
+def test_inconclusive_evidence_leaves_only_a_probed_fault_optional(kind, is_required):
+    proofs = {
+        name: SimpleNamespace(
+            occurrence=SimpleNamespace(kind=name), effective=None, healed=True, evidence=[1]
+        )
+        for name in ("kill", kind)
+    }
+    searched = SimpleNamespace(resolved={"resolved": {"optional": [kind]}})
+    assert (kind in required_proofs(searched, proofs)) == is_required
