@@ -11,12 +11,15 @@ from runner.campaigns.explore.hazards import cuts_power
 from runner.campaigns.explore.search_space import Schedule
 from runner.campaigns.explore.step_names import readable_names, renamed
 from runner.campaigns.explore.symptoms import Symptom
+from runner.campaigns.explore.trials import AWAIT_SYNC
 from runner.chaostoolkit.translation.yaml_writer import comment
 from runner.judge.early_result import is_proved
 from runner.records.verdict import FaultVerdict
 
 FILE = "search.json"
 MAX_MISSES = 2
+MISSES_PER_SYNC = 4
+"""A fault that awaits a sync also misses whenever another fault has just stopped the writes."""
 
 
 @dataclass(frozen=True)
@@ -157,11 +160,12 @@ class Coverage:
         """Return why the search should stop injecting a kind of fault, or "" if it should continue.
 
         A miss is an injection without a verified effect. The search gives up after ``MAX_MISSES`` misses,
-        unless the fault also works often enough; an overlapping fault may only have hidden its effect. Often
-        enough means as many verified injections as misses, or just one if the user requested this kind.
+        unless the fault also works often enough; an overlapping fault may only have hidden its effect. Once
+        is enough if the user requested this kind.
         """
         misses, row = self.no_effect.get(kind, 0), self.faults.get(kind, FaultCoverage())
-        required_verifications = 1 if is_requested else misses
+        misses_per_effect = MISSES_PER_SYNC if kind in AWAIT_SYNC else 1
+        required_verifications = 1 if is_requested else misses / misses_per_effect
         if misses < MAX_MISSES or row.verified >= required_verifications:
             return ""
         return f"{kind}: no effect was verified in {misses} of {row.injected} attempts"

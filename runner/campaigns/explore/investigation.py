@@ -9,11 +9,11 @@ from dataclasses import dataclass, field, replace
 from itertools import islice, takewhile
 from pathlib import Path
 
-from runner.campaigns.explore.documents import chosen_limit, finding_text, plan_timeline, with_aged_volumes
+from runner.campaigns.explore.documents import chosen_limit, finding_text, plan_timeline
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.hazards import hazards, twin_hazards
 from runner.campaigns.explore.orderings import victims_and_leaders
-from runner.campaigns.explore.search_space import Schedule, in_rounds, is_aged, rounds_of
+from runner.campaigns.explore.search_space import Schedule, in_rounds, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.suspects import suspects, without_causes
 from runner.campaigns.explore.symptoms import Symptom
@@ -134,7 +134,7 @@ class Investigator(TrialRunner):
         plan, _ = self._plan(schedule)
         run = self.folder / TRIALS / trial.result.run if trial.result.run else None
         errors = [f"{node}: {lines[0]}" for node, lines in error_lines(run).items()] if run else []
-        scenario = with_aged_volumes(self.scenario) if is_aged(schedule) else self.scenario
+        scenario = self._scenario_for(schedule)
         return Counterexample(
             Path(),
             timeline,
@@ -223,7 +223,7 @@ class Investigator(TrialRunner):
             return
         self.note(f"found a failure in trial {case.trial.result.trial.number}; shrinking the fault schedule")
         smallest, reruns = self._shrink_and_confirm(case.trial, symptom)
-        trial = next(one for one in reversed(self._tried[self._key(smallest)]) if self._shown(one, symptom))
+        trial = self._latest_failure(smallest, symptom)
         finding = self._finding(smallest, trial, self._shown(trial, symptom) or symptom).succeeding(
             case.finding
         )
@@ -244,6 +244,9 @@ class Investigator(TrialRunner):
         alike = (symptom for symptom in self._symptoms(trial) if symptom.key == wanted.key)
         return next((s for s in alike if kinds >= set(s.outage_under) or kinds <= set(s.outage_under)), None)
 
+    def _latest_failure(self, schedule: Schedule, symptom: Symptom) -> Trial:
+        return next(one for one in reversed(self._tried[self._key(schedule)]) if self._shown(one, symptom))
+
     def _count(self, trials: Sequence[Trial], symptom: Symptom) -> int:
         return sum(bool(self._shown(trial, symptom)) for trial in trials)
 
@@ -258,8 +261,8 @@ class Investigator(TrialRunner):
     def _shrink_and_confirm(self, failure: Trial, symptom: Symptom) -> tuple[Schedule, list[Trial]]:
         """Return the smallest schedule that shows a symptom, and its reruns.
 
-        Shrinking can go too far. If only one rerun fails, the steps get their original values back. If none
-        fails, the original schedule is tried. Either is returned if it fails more often.
+        Shrinking can go too far. If at most one rerun fails, earlier versions are tried: the steps with their
+        original values, and if none fails, longer schedules. The version that fails most often is returned.
         """
         original = failure.executed_schedule
         if len(rounds_of(failure.schedule)) == 1 and self._key(failure.schedule) in self._confirmations:
@@ -268,13 +271,16 @@ class Investigator(TrialRunner):
         smallest = failing[-1]
         reproductions = self._count(self._confirm(smallest, symptom), symptom)
         unsimplified = next(schedule for schedule in failing if len(schedule) == len(smallest))
-        fallback = unsimplified if reproductions == 1 else smallest
-        if not reproductions and not self._count(self._measure(smallest, symptom), symptom):
-            fallback = original
-        if self._key(fallback) != self._key(smallest) and self._has_time(2):
-            self.note("the shrunk schedule rarely fails; retrying an earlier version of it")
-            if self._count(self._confirm(fallback, symptom), symptom) > reproductions:
-                smallest = fallback
+        longer = [schedule for schedule in failing if len(schedule) > len(smallest)]
+        for fallback in dict.fromkeys([unsimplified, *longer[-1:], *longer[1:2], original]):
+            if reproductions > (1 if fallback == unsimplified else 0):
+                break
+            if len(rounds_of(fallback)) > 1 and self._count(self._measure(smallest, symptom), symptom):
+                break  # one rerun of several rounds costs as much as many short ones
+            if self._key(fallback) != self._key(smallest) and self._has_time(2):
+                self.note("the shrunk schedule rarely fails; retrying an earlier version of it")
+                if (count := self._count(self._confirm(fallback, symptom), symptom)) > reproductions:
+                    smallest, reproductions = fallback, count
         return smallest, self._measure(smallest, symptom)
 
     def _shrink(self, failure: Trial, symptom: Symptom) -> list[Schedule]:
@@ -289,14 +295,25 @@ class Investigator(TrialRunner):
                 failing.append(schedule)
             return schedule
 
-        smallest, likeliest = failure.executed_schedule, self._suspects(failure, symptom)
+        smallest = failure.executed_schedule
         for number in range(1, MAX_PASSES + 1):
             self._pass, self._trials_left = number, MAX_SHRINKING_TRIALS
-            smallest = breaks([s for s in likeliest if not failing or len(s) < len(smallest)]) or smallest
+            # A missing write dates its cause, so its round gets a second chance before longer trials.
+            trusts_date = bool(symptom.nodes) and number == 1
+            while True:
+                latest = self._latest_failure(smallest, symptom) if failing else failure
+                likeliest = self._suspects(latest, self._shown(latest, symptom) or symptom)
+                shorter = (s for s in likeliest if not failing or len(s) < len(smallest))
+                if not breaks([s for s in shorter if not trusts_date or len(rounds_of(s)) <= 2]):
+                    break
+                smallest = failing[-1]
+            if trusts_date and len(rounds_of(smallest)) > 2:
+                continue
             smallest = shrink_schedule(smallest, breaks, self.parallel, each_choice=False)
             is_hopeless = not failing and number > 1 and self._deadline_s == math.inf
             if len(smallest) <= SHORT or symptom.rank >= LIVENESS or is_hopeless or not self._has_time(1):
                 break
+        self._was_cut_short |= not self._has_time(1)
         if self._confirm(smallest, symptom) != self._confirmations[self._key(smallest)]:
             self._trials_left = MAX_SHRINKING_TRIALS
             breaks(self._without_other_findings([self._key(smallest)], symptom))
@@ -307,12 +324,10 @@ class Investigator(TrialRunner):
         return suspects(self.space, failure, symptom, leaders)
 
     def _has_time(self, allowances: int) -> bool:
-        """Return whether to go on shrinking (one allowance) or rerunning (two), and remember if not."""
+        """Return whether to go on shrinking (one allowance) or rerunning (two)."""
         reserved = 1 / 3 if allowances == 1 else 0
         allowed_s = min(allowances * self._allowance_s, (1 - reserved) * (self._deadline_s - self._began_s))
-        has_time = self._clock.now() < self._began_s + allowed_s
-        self._was_cut_short |= not has_time
-        return has_time
+        return self._clock.now() < self._began_s + allowed_s
 
     def _could_show(self, trial: Trial, symptom: Symptom) -> bool:
         return trial.is_complete or bool(self._shown(trial, symptom))

@@ -32,15 +32,12 @@ class Rechecker(Investigator):
             stored = self._stored_trial(finding.schedule, finding.run)
             if stored and self._shown(stored, finding.symptom):
                 return self._take_up(case, stored)
-        reruns = self._tried.setdefault(self._key(finding.schedule), [])
-        while not self._count(reruns, finding.symptom) and len(reruns) < CONFIRMATION_RUNS:
-            if not list(self._trials(iter([finding.schedule]))):
-                return UNCHECKED if reruns and self._has_changed(finding, reruns[-1]) else ""
-        has_changed = self._has_changed(finding, reruns[-1])
+        reruns = self._rerun_until_shown(finding)
+        attempts = self._confirmations[self._key(finding.schedule)]
+        has_changed = any(self._has_changed(finding, trial) for trial in (reruns or attempts)[-1:])
         if trial := next((one for one in reruns if self._shown(one, finding.symptom)), None):
             if has_changed:  # the old rate is that of another program
-                while len(reruns) < CONFIRMATION_RUNS and self._is_in_time():
-                    list(self._trials(iter([finding.schedule])))
+                reruns = self._confirm(finding.schedule, finding.symptom)
                 reproductions = self._count(reruns, finding.symptom)
                 finding = replace(finding, reproductions=reproductions, confirmation_runs=len(reruns))
             shown = self._shown(trial, finding.symptom) or finding.symptom
@@ -54,8 +51,16 @@ class Rechecker(Investigator):
             return ""
         # A rare failure is often absent from three runs.
         is_frequent = finding.reproductions > max(1, finding.confirmation_runs / 2)
-        is_refuted = is_frequent and all(trial.result.outcome == "held" for trial in reruns)
-        return RESOLVED if is_refuted else UNCHECKED
+        held = sum(trial.result.outcome == "held" for trial in reruns)
+        return RESOLVED if is_frequent and held == len(reruns) >= CONFIRMATION_RUNS else UNCHECKED
+
+    def _rerun_until_shown(self, finding: Counterexample) -> list[Trial]:
+        self._began_s = self._clock.now()
+        for runs in range(1, CONFIRMATION_RUNS + 1):
+            reruns = self._confirm(finding.schedule, finding.symptom, runs)
+            if self._count(reruns, finding.symptom):
+                break
+        return reruns
 
     def _has_changed(self, finding: Counterexample, rerun: Trial) -> bool:
         return bool(finding.run and inputs_differ(finding.run, self.folder / TRIALS / rerun.result.run))
@@ -63,10 +68,12 @@ class Rechecker(Investigator):
     def _take_up(self, case: Case, stored: Trial) -> str:
         """Go on with an unfinished finding from its stored trial. Return the same as ``_recheck``."""
         earlier, case.trial = case.finding, stored
-        self._tried.setdefault(self._key(earlier.schedule), []).insert(0, stored)
+        evidence = self._tried.setdefault(self._key(earlier.schedule), [])
+        evidence.insert(0, stored)
         self._work_on(case)
+        del evidence[0]  # it may be a trial of another program, so it must not confirm another finding
         reruns = [one for trials in self._tried.values() for one in trials]
-        if self._has_changed(earlier, max(reruns, key=lambda one: one.result.trial.number)):
+        if reruns and self._has_changed(earlier, max(reruns, key=lambda one: one.result.trial.number)):
             return UNCHECKED if case.finding.run == earlier.run and case in self._cases else ""
         if case.finding.timeline == earlier.timeline:
             case.finding = replace(

@@ -36,6 +36,9 @@ GUIDED_ATTEMPTS = 8
 NEW_KIND_WEIGHT = 4
 """How many untried orderings an untried kind of fault is worth."""
 MAX_OUTAGE_STEPS = 32
+SINGLE_NODES_PROBABILITY = 0.5
+"""How often a long outage has one other fault at a time, on one node. Wider faults stop the writes that the
+absent nodes should miss, and a restart of all nodes erases any damage to their memory."""
 FIRST_TRIAL = 4
 """Schedules in the first trial. Trials grow from there, since a short one is quicker to shrink."""
 UNTRIED_PROBABILITY = 0.9
@@ -284,6 +287,8 @@ class ScheduleQueue:
         has_quorum = plan and all(phase.quorate for phase in phases(plan))
         if not has_quorum or space.most_steps == 1 or len(without) == len(space.templates):
             return steps
+        if self._rng.random() < SINGLE_NODES_PROBABILITY:
+            space, without = outages.on_single_nodes(space, without, self._rng)
         drawn, rejections = self.uses.copy(), 0
         while (
             outages.has_room(space, steps) and len(steps) < MAX_OUTAGE_STEPS and rejections < GUIDED_ATTEMPTS

@@ -73,6 +73,7 @@ class GeneratedStep:
 
 
 Schedule = tuple[GeneratedStep, ...]
+NodesByStep = Mapping[str, Collection[str]]
 
 
 @dataclass(frozen=True)
@@ -96,6 +97,8 @@ class SearchSpace:
     """The ``stretch`` of new steps by kind, which the search raises for faults that had no effect."""
     recovery_s: float = 0.0
     """How long after the last fault a step goes on waiting, so that a failed recovery is judged."""
+    hits_single_nodes: bool = False
+    """Whether new steps take only the options that pick one node, if their template has any."""
 
     def generate(
         self,
@@ -142,7 +145,10 @@ class SearchSpace:
 
     def new_step(self, template: int, rng: random.Random, at_s: float, tag: int) -> GeneratedStep:
         """Generate a step with random options and a random target."""
-        step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
+        for _ in range(MAX_CANDIDATES):
+            step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
+            if not self.hits_single_nodes or self.picks_any_node(step):
+                break
         # Later steps are timed by this one's end, so it must not outgrow the limit that ``timeline`` applies.
         most = int(LONGEST_DISK_WAIT_S // (self.duration_s(step) or 1))
         return replace(step, stretch=max(1, min(most, self.stretches.get(self.kind(step), 1))))
@@ -197,28 +203,31 @@ class SearchSpace:
         return replace(step, role=rng.choice(_LATER_ROLES if earlier else _FIRST_ROLES))
 
     def aimed_at_leader(self, schedule: Schedule) -> Schedule:
-        """Return a failed trial's schedule with its first victim replaced by "the current leader".
-
-        For example, the first step killed n3 at random, and n3 may have been the leader. In the result, that
-        step kills whichever node leads. Later steps that picked n3 at random hit that same node.
-
-        The schedule is unchanged if the nodes report no leader, if the first step already targets a role, or
-        if it did not pick exactly one node at random.
-        """
+        """Return a failed trial's schedule with its first victim replaced by "the current leader"."""
         first = schedule[0]
-        nodes_report_leader = self.election_s is not None
-        if not nodes_report_leader or first.role:
+        if self.election_s is None or first.role:
             return schedule
-        if len(first.victims) != 1 or not self.selects_freely(first):
-            return schedule
+        return self.by_role(schedule, {self.name(first): first.victims})
 
-        def aimed(step: GeneratedStep) -> GeneratedStep:
-            if step.victims == first.victims and self.selects_freely(step):
-                # Later steps share the first step's target, even if the leader changes. 0 refers to no step.
-                return replace(step, role="leader", same_as=0 if step is first else first.tag)
-            return step
+    def by_role(self, steps: Schedule, leaders: NodesByStep) -> Schedule:
+        """Aim each step of a round that hit one node at what that node was: leader, victim or follower.
 
-        return tuple(aimed(step) for step in schedule)
+        ``leaders`` has the nodes that claimed to lead when each step began.
+        """
+        aimed: list[GeneratedStep] = []
+        for step in steps:
+            leading = leaders.get(self.name(step), ())
+            earlier = next((one for one in aimed if one.role and one.victims == step.victims), None)
+            chose_leader = step.role == "leader" and not step.same_as
+            if len(step.victims) != 1 or not self.selects_freely(step) or chose_leader:
+                aimed.append(step)
+            elif earlier:
+                aimed.append(replace(step, role=earlier.role, same_as=earlier.tag))
+            elif leading:
+                aimed.append(replace(step, role="leader" if step.victims[0] in leading else "follower"))
+            else:
+                aimed.append(step)
+        return tuple(aimed)
 
     def _victim_of(self, step: GeneratedStep) -> dict[str, Any]:
         """Return a node selector with which a later step can hit one of this step's victims again.
@@ -388,6 +397,19 @@ def kind_of(step: Mapping[str, Any]) -> str:
 def rounds_of(schedule: Schedule) -> list[Schedule]:
     """Split a schedule into its rounds."""
     return [tuple(steps) for _, steps in groupby(schedule, lambda step: step.round)]
+
+
+def keeping(schedule: Schedule, is_kept: Callable[[GeneratedStep], bool]) -> Schedule:
+    """Return some of the steps. A removed step's wait for the quorum passes to the next in its outage."""
+    kept: list[GeneratedStep] = []
+    waiting_in = None
+    for step in schedule:
+        if is_kept(step):
+            kept.append(replace(step, cue=step.cue or "service") if step.spares == waiting_in else step)
+            waiting_in = None
+        elif step.cue == "service":
+            waiting_in = step.spares
+    return tuple(kept)
 
 
 def is_aged(schedule: Schedule) -> bool:

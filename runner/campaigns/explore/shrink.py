@@ -15,6 +15,7 @@ from runner.campaigns.explore.search_space import (
     from_start,
     in_rounds,
     is_aged,
+    keeping,
     rounds_of,
 )
 
@@ -110,7 +111,7 @@ def _keep_failing_edits(
 def _without(schedule: Schedule, removed: Schedule) -> Schedule:
     """Return the schedule without some steps, whose victims may have changed since."""
     identities = {(step.tag, step.template, step.at_s) for step in removed}
-    return tuple(step for step in schedule if (step.tag, step.template, step.at_s) not in identities)
+    return keeping(schedule, lambda step: (step.tag, step.template, step.at_s) not in identities)
 
 
 def _with_first_option(schedule: Schedule, step_index: int, choice: int) -> Schedule:

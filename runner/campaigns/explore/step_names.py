@@ -13,7 +13,8 @@ from runner.campaigns.explore.checks import Timeline
 from runner.campaigns.explore.search_space import kind_of
 
 _GENERATED = re.compile(r"(?<![\w-])[a-z_]+-\d+(?![\w-])")
-_WITHOUT_RANDOMNESS = ("kill", "pause", "isolate")
+_WITHOUT_RANDOMNESS = ("kill", "pause", "isolate", "restart", "power_loss", "crash_point", "fsync")
+_FIXED_KEYS = ("name", "at", "after_recovery", "when", "within", "for", "until", "flap")
 
 
 def readable_names(timeline: Timeline) -> dict[str, str]:
@@ -50,10 +51,9 @@ def seed_names(timeline: Timeline) -> dict[str, str]:
 
 def _draws(step: Mapping[str, Any]) -> bool:
     fault = step[kind_of(step)]
-    is_plain = kind_of(step) in _WITHOUT_RANDOMNESS and step.keys().isdisjoint(("flap", "repeat"))
-    return not (
-        is_plain and isinstance(fault, Mapping) and ("pick" not in fault or fault.get("where") == "leader")
-    )
+    if kind_of(step) not in _WITHOUT_RANDOMNESS or step.keys() - {kind_of(step), *_FIXED_KEYS}:
+        return True
+    return isinstance(fault, Mapping) and "pick" in fault and fault.get("where") != "leader"
 
 
 def _subject(fault: Any, earlier: Mapping[str, str]) -> str:

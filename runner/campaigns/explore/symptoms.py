@@ -42,7 +42,7 @@ class Symptom:
     outage_under: tuple[str, ...] = ()
     """The kinds of fault that were active in a violation of ``available``, as all of these look alike."""
     nodes: tuple[str, ...] = ()
-    """The nodes that lack acknowledged writes."""
+    """The nodes that lack the first missing write."""
 
 
 def symptoms_of(scenario: Scenario, verdict: Verdict, journal: Iterable[Event] = ()) -> list[Symptom]:
@@ -137,7 +137,7 @@ def _loss_symptoms(load: WorkloadHistory, scenario: Scenario, zero: float) -> It
             f"{names(first.readers)}; {label}: {at_least}{len(writes)} of {load.acknowledged} acknowledged"
         )
         title = f"Acknowledged writes are {label}"
-        nodes = tuple(sorted({node for write in writes for node in write.readers}))
+        nodes = tuple(sorted(first.readers))
         return Symptom(repr((kind, load.name)), reason, title, rank, at_s=first.at - zero, nodes=nodes)
 
     loss_rank = failure_rank([Cause("nothing_lost")])

@@ -12,7 +12,8 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns.explore.documents import trial_text, with_aged_volumes
-from runner.campaigns.explore.search_space import Schedule, SearchSpace, is_aged, rounds_of
+from runner.campaigns.explore.hazards import cuts_power
+from runner.campaigns.explore.search_space import Schedule, SearchSpace, rounds_of
 from runner.campaigns.explore.symptoms import Symptom, symptoms_of, untyped_symptom
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.gate.gate_file import shared_network
@@ -37,6 +38,8 @@ from runner.scenario.model import Scenario
 UNREPLICATED_S = 0.5
 """A fault may also lose the writes that were acknowledged this long before it."""
 AWAIT_SYNC = ("crash_point", "fsync")
+OPTIONAL_KINDS = (*AWAIT_SYNC, "link", "clock")
+"""The default faults that a trial can do without, as another fault or a busy host may hide their effect."""
 COMPLETED = ("plan", "decided")
 """How a trial ends if its timeline was finished, or its result was known early."""
 
@@ -242,12 +245,16 @@ class TrialRunner:
         if stopped:
             raise Interrupted(stopped)
 
+    def _scenario_for(self, schedule: Schedule) -> Scenario:
+        needs_flush = any(step.aged and cuts_power(self.space.written(step)) for step in schedule)
+        return with_aged_volumes(self.scenario) if needs_flush else self.scenario
+
     def _request(self, number: int, schedule: Schedule) -> TrialRequest:
         """Write a schedule's scenario file, and return the request to run it as trial ``number``."""
         file = self.folder / "schedules" / f"{number}.yaml"
         file.parent.mkdir(exist_ok=True)
-        scenario = with_aged_volumes(self.scenario) if is_aged(schedule) else self.scenario
-        optional = AWAIT_SYNC if self.space.defaults else ()
+        scenario = self._scenario_for(schedule)
+        optional = OPTIONAL_KINDS if self.space.defaults else ()
         file.write_text(
             trial_text(scenario, self.space.timeline(schedule), self.seed, optional), encoding="utf-8"
         )
@@ -294,6 +301,8 @@ class TrialRunner:
             " + ".join(map(self.space.kind, round_steps)) for round_steps in rounds_of(executed)
         )
         self.note(f"{result.trial.number:>4}  {result.outcome}: {fault_summary}")
+        if result.outcome == "inconclusive" and result.reasons:
+            self.note(f"      {result.reasons[0]}")
         trial = Trial(schedule, executed, result, verdict)
         self._discard_node_data(trial)
         return trial

@@ -32,7 +32,6 @@ from runner.campaigns.explore.search_space import (
     upgrades,
 )
 from runner.campaigns.explore.shrink import shrink_schedule
-from runner.campaigns.explore.suspects import by_role
 from runner.campaigns.explore.symptoms import symptoms_of
 from runner.campaigns.explore.tally import survived_most_faults
 from runner.campaigns.explore.trials import Trial
@@ -426,7 +425,7 @@ def test_failing_schedule_can_be_retargeted_from_a_named_node_to_the_leader():
         {"of": "kill-1"},
     ]
     assert replace(space, election_s=None).aimed_at_leader(steps) == steps
-    roles = by_role(space, steps, {"kill-1": {"n1"}, "kill-2": {"n1"}})
+    roles = space.by_role(steps, {"kill-1": {"n1"}, "kill-2": {"n1"}})
     assert [(step.role, step.same_as) for step in roles] == [("follower", 0), ("leader", 0), ("follower", 1)]
 
 

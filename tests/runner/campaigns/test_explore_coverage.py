@@ -2,7 +2,7 @@
 
 import random
 from dataclasses import replace
-from itertools import count
+from itertools import count, pairwise
 from types import SimpleNamespace
 
 import pytest
@@ -180,6 +180,7 @@ def test_the_wait_in_an_outage_ends_only_once_the_quorum_serves_again(space):
 
 
 def test_an_outage_is_filled_although_most_schedules_are_refused(space, monkeypatch):
+    monkeypatch.setattr("runner.campaigns.explore.schedule_queue.SINGLE_NODES_PROBABILITY", 0)
     queue, attempts = queued(store(), space, 1), count()
     monkeypatch.setattr(queue, "_check", lambda steps: (None, "masked" if next(attempts) % 6 else ""))
     outage = space.generate(random.Random(1), first=min(space.outages))
@@ -193,3 +194,11 @@ def test_a_step_waits_for_service_until_a_failed_recovery_is_decided(space):
     steps = queue._filled_outage(leaderless.generate(random.Random(1), first=min(space.outages)), set())
     within = leaderless.timeline(steps)[1]["within"]
     assert float(within.removesuffix("s")) >= leaderless.end_s(steps[0]) + space.election_s - 1
+
+
+def test_some_long_outages_have_only_faults_on_single_nodes(space):
+    queue, rng = ScheduleQueue(store(), space, 1, Budget(9, None, lambda: 0)), random.Random(1)
+    outage = replace(space.new_step(min(space.outages), rng, 0, 1), picks=(1, 0))
+    filled = (queue._filled_outage((outage,), set()) for _ in range(6))
+    _, *steps = next(one for one in filled if len(one) > 3 and all(map(space.picks_any_node, one)))
+    assert {round(b.at_s - space.end_s(a)) for a, b in pairwise(steps)} == {outages.REJOIN_S}

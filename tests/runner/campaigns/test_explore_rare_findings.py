@@ -7,12 +7,16 @@ from types import SimpleNamespace
 import pytest
 
 from runner.campaigns.explore.documents import finding_text, plan_timeline
+from runner.campaigns.explore.findings import Coverage, FaultCoverage
 from runner.campaigns.explore.investigation import RATE_RUNS, SHORT, Case
-from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace, in_rounds
+from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace, in_rounds, keeping
+from runner.campaigns.explore.step_names import seed_names
 from runner.campaigns.explore.suspects import suspects
-from runner.campaigns.explore.symptoms import Symptom
+from runner.campaigns.explore.symptoms import REPLICA, Symptom
+from runner.campaigns.explore.trials import Trial
 from runner.networks.drivers import nodes_of
 from runner.plan.planner import make
+from runner.records.verdict import FaultVerdict, Interval, Verdict
 from runner.scenario import load
 from tests.runner.campaigns.test_explore import KILL, MISSING, kinds
 from tests.runner.campaigns.test_explore_evidence import PAUSE
@@ -69,14 +73,92 @@ def test_a_variant_that_another_finding_cuts_short_runs_again_without_its_cause(
     assert kinds(search.space.timeline(cleared)) == {"kill"}
 
 
-def test_the_first_suspects_hit_the_leader_or_a_node_that_lacks_writes(tmp_path):
-    search = searching(tmp_path, lambda used: ["nothing_lost"])
-    schedule = tuple(replace(step, victims=(f"n{step.tag}",)) for step in steps(0, 0, 0, 0))
-    [trial] = search._trials([schedule])
-    leaders = {f"kill-{n}": {"n4"} for n in range(1, 5)}
-    by_role, by_name, *_ = suspects(search.space, trial, Symptom("", "", nodes=("n2",)), leaders)
-    assert [step.role for step in by_role] == ["follower", "leader"]
-    assert by_name == schedule[1::2]
+def outage_suspects(rank):
+    """n1 leads and is away until 50 s, so n4 takes over. n1 lacks a write from 21 s."""
+    space = SearchSpace([KILL], election_s=9)
+    ran = [("n1", 0, 50), ("n2", 5, 6), ("n3", 20, 22), ("n2", 30, 31), ("n4", 40, 41), ("n4", 70, 71)]
+    schedule = tuple(
+        GeneratedStep(0, (), 3 * n, n + 1, "" if n else "leader", victims=(node,), spares=min(n, 1))
+        for n, (node, _, _) in enumerate(ran)
+    )
+    faults = tuple(
+        FaultVerdict(f"kill-{n}", "kill", (node,), (Interval(start, start, end),), "plan", True, True)
+        for n, (node, start, end) in enumerate(ran, 1)
+    )
+    trial = Trial(schedule, schedule, None, Verdict("", "", {}, 1, "violated", 1, ("",), (), faults))
+    leaders = {fault.name: {"n4"} for fault in faults[1:]}
+    return space, suspects(space, trial, Symptom("", "", rank=rank, at_s=21, nodes=("n1",)), leaders)
+
+
+def test_the_first_suspects_kept_a_node_from_the_missing_write_or_then_hit_the_leader():
+    space, (by_role, recorded, wider, *_) = outage_suspects(REPLICA)
+    assert [(step.tag, step.role) for step in by_role] == [(1, "leader"), (3, "follower"), (5, "leader")]
+    timed = [(step["at"], *step["kill"]["of"]) for step in space.timeline(recorded)]
+    assert timed == [("0s", "n1"), ("20s", "n3"), ("40s", "n4")]
+    assert [step.tag for step in wider] == [1, 2, 3, 4, 5]
+
+
+def test_a_write_that_the_quorum_has_lost_may_be_due_to_a_much_later_fault():
+    _, (first, *_) = outage_suspects(rank=1)
+    assert [step.tag for step in first] == [1, 3, 5, 6]
+
+
+def test_the_next_step_takes_over_a_removed_wait_for_the_quorum():
+    outage, *others = steps(0, 0, 0, 0)
+    schedule = (outage, *(replace(s, spares=1, cue="service" if s.tag == 2 else "") for s in others))
+    assert [step.cue for step in keeping(schedule, lambda step: step.tag != 2)] == ["", "service", ""]
+
+
+def test_a_schedule_that_was_shrunk_by_luck_gives_way_to_the_previous_version(tmp_path):
+    luck = iter([True])
+    finding = investigate(
+        tmp_path,
+        steps(1, 0, 2),
+        lambda used: ["no_conflict"] * ({"kill", "pause"} <= used or next(luck, False)),
+    )
+    assert (kinds(finding.timeline), finding.reproductions) == ({"kill", "pause"}, 3)
+
+
+def test_a_crash_point_that_sometimes_fires_is_not_useless():
+    coverage = Coverage(faults={"crash_point": FaultCoverage(3, 1)}, no_effect={"crash_point": 2})
+    assert not coverage.why_useless("crash_point", is_requested=False)
+
+
+def continued(folder, first_bugs, later_bugs):
+    """Return a search of a changed program, with the finished findings of one schedule."""
+    first, search = searching(folder, first_bugs), searching(folder, later_bugs)
+    [trial] = first._trials([steps(0)], is_new=True)
+    first._investigate()
+    search._cases = [Case(case.finding, is_earlier=True) for case in first._cases]
+    search._stored_trial, search._has_changed = lambda schedule, run: trial, lambda finding, rerun: True
+    return search
+
+
+def test_a_continued_search_does_not_count_reruns_that_were_cut_short(tmp_path):
+    results = iter([["no_crash"], ["no_conflict"]] * 9)
+    search = continued(tmp_path, lambda used: ["no_conflict"], lambda used: next(results))
+    search._recheck_earlier()
+    assert (search.findings[0].reproductions, search.findings[0].confirmation_runs) == (3, 3)
+
+
+def test_the_stored_trial_of_another_finding_is_no_rerun(tmp_path):
+    search = continued(tmp_path, lambda used: ["no_conflict", "up"], lambda used: [])
+    search._cases[0].finding = replace(search._cases[0].finding, is_cut_short=True)
+    search._recheck_earlier()
+    assert (search.findings, len(search.resolved)) == ([], 1)
+
+
+@pytest.mark.parametrize(
+    ("step", "draws"),
+    [
+        ({"kill": "n1"}, False),
+        ({"kill": {"of": ["n1"]}, "flap": "2s"}, False),
+        ({"kill": {"pick": 1}}, True),
+        ({"kill": "nodes", "onset": {"over": "2s", "order": "random"}}, True),
+    ],
+)
+def test_only_a_step_with_a_random_choice_records_its_generated_name(step, draws):
+    assert bool(seed_names([{"at": "0s", "name": "kill-7", **step}])) == draws
 
 
 @pytest.mark.parametrize("keep_going", [False, True])

@@ -16,7 +16,7 @@ from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.hazards import cuts_power
 from runner.campaigns.explore.inputs import load_space
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
-from runner.campaigns.explore.search_space import AGE_S, GeneratedStep, SearchSpace, choices_in, rounds_of
+from runner.campaigns.explore.search_space import AGE_S, GeneratedStep, SearchSpace, rounds_of
 from runner.campaigns.explore.symptoms import Symptom, symptoms_of
 from runner.campaigns.explore.upstream_report import error_lines, upstream_report
 from runner.judge.judge import judge
@@ -163,16 +163,15 @@ def test_progress_is_reported_while_a_trial_runs(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("aged", [False, True])
-def test_generated_scenario_syncs_the_disk_only_if_its_faults_are_delayed_until_the_network_has_run_a_while(
-    tmp_path, aged
-):
-    runner = Scripted(load(MISSING).scenario, SearchSpace([KILL], 1), tmp_path, 7)
+@pytest.mark.parametrize("kind", ["kill", "power_loss"])
+def test_generated_scenario_syncs_the_disk_only_for_a_delayed_power_loss(tmp_path, aged, kind):
+    runner = Scripted(load(MISSING).scenario, SearchSpace([{"for": "1s", kind: "n1"}], 1), tmp_path, 7)
     runner.breaks, runner.tried = lambda steps, before: True, Counter()
-    schedule = (GeneratedStep(0, (0,) * len(list(choices_in(KILL))), 0, 1, aged=aged),)
+    schedule = (GeneratedStep(0, (), 0, 1, aged=aged),)
     runner._request(99, schedule)
     list(runner._trials(iter([schedule])))
     for file in (tmp_path / "schedules" / "99.yaml", tmp_path / "found.yaml"):
-        assert ("[sync, -f, $data]" in file.read_text()) == aged
+        assert ("[sync, -f, $data]" in file.read_text()) == (aged and kind == "power_loss")
         assert not load(file).problems
 
 

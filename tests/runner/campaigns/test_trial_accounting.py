@@ -81,7 +81,8 @@ def test_a_search_exits_0_only_if_enough_of_its_trials_held(call, project, kinds
         (["held"], 1, ["found.yaml"]),
         (["rebuild", "fork", "held"], 1, ["found.yaml"]),
         (["rebuild", "held"], 0, ["resolved-1.yaml"]),
-        (["rebuild", "unobserved", "held"], 3, ["earlier-1.yaml"]),
+        (["rebuild", "unobserved", "held"], 0, ["resolved-1.yaml"]),
+        (["rebuild", *["unobserved"] * 4, "held"], 3, ["earlier-1.yaml"]),
         (["rebuild", "held", "held", "held", "late"], 1, ["found.yaml", "resolved-1.yaml"]),
     ],
 )
