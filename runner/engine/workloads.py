@@ -13,7 +13,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Protocol
 
-from faults.agent.workload.key_read_back import OPTIONAL_S
+from faults.agent.workload.key_read_back import MANY_KEYS_S, OPTIONAL_S
 from faults.fault import Pool
 from faults.fields import Targets
 from faults.select import select
@@ -426,7 +426,7 @@ class WorkloadController:
             streams = [requests.read_back_request(load, name) for name in workload.readers]
             reply = self._request(
                 "seek",
-                within_s=2 * within_s + (OPTIONAL_S if load.find.counts else 0.0),
+                within_s=within_s + max(within_s, MANY_KEYS_S) + (OPTIONAL_S if load.find.counts else 0.0),
                 load=load.name,
                 streams=streams,
                 of=acked_by_stream,

@@ -24,6 +24,8 @@ OPTIONAL_S = 120.0
 """The further time for optional keys. Most are absent, which many stores are slow to establish."""
 _FINAL_ROUND_S = 1.0
 """The last round may take this long, or as long as the wait before it."""
+_PER_KEY_S, MANY_KEYS_S = 0.2, 300.0
+"""With many keys, it may instead take the first time for each key, up to the second in total."""
 _GIVE_UP_S = 5.0
 """The last round ends early if the node gives no definite response for this long."""
 _TOO_LATE = "not all keys could be read back in time"
@@ -58,8 +60,8 @@ class KeyReadBack:
         The caller sets ``transport``, and then calls ``advance``.
         """
         self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
-        # The final round starts at the deadline, and may take as long as the wait before it.
-        self._hard_deadline = until + max(_FINAL_ROUND_S, until - monotonic())
+        lookups_s = _PER_KEY_S * sum(len(numbers) for ranges in of.values() for numbers in ranges)
+        self._hard_deadline = until + max(_FINAL_ROUND_S, until - monotonic(), min(lookups_s, MANY_KEYS_S))
         self._done, self.node = done, finds.node
         self._key_prefixes = {stream: stream_prefix(prefix, stream) for stream in (*of, *optional)}
         self._remaining, self._optional = _keys(of), optional

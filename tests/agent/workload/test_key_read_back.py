@@ -16,7 +16,7 @@ WITHIN_S = 30.0
 def read_back(monkeypatch):
     """Read back the keys 0-1 and the optional ones from 2 on; ``respond(number, t)`` is the outcome."""
 
-    def run(respond, stop=6, latency_s=0.01):
+    def run(respond, stop=6, latency_s=0.01, acknowledged=2):
         loop, keys, seen = VirtualLoop(), FoundKeys("n1"), SimpleNamespace(lookups=[])
         monkeypatch.setattr(key_read_back, "monotonic", lambda: loop.now)
 
@@ -33,9 +33,9 @@ def read_back(monkeypatch):
         reader = key_read_back.KeyReadBack(
             loop,
             "st0",
-            {0: [range(2)]},
+            {0: [range(acknowledged)]},
             keys,
-            optional={0: [range(2, stop)]},
+            optional={0: [range(acknowledged, stop)]},
             until=WITHIN_S,
             timeout=5,
             done=done,
@@ -84,3 +84,8 @@ def test_optional_keys_are_unconfirmed_if_time_runs_out(read_back):
 
 def test_failed_lookup_of_an_acknowledged_key_leaves_the_read_back_incomplete(read_back):
     assert read_back(lambda number, t: UNKNOWN if number == 1 else ACKED).result == "why"
+
+
+def test_a_slow_node_gets_time_for_each_of_many_keys(read_back):
+    seen = read_back(lambda number, t: REFUSED if number == 999 else ACKED, latency_s=1.5, acknowledged=1000)
+    assert (seen.result, seen.event["missing"]) == (True, {"0": "999"})
