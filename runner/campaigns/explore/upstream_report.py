@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import lru_cache
 from itertools import islice
 from pathlib import Path
 
@@ -46,7 +47,8 @@ def error_lines(run: Path) -> dict[str, list[str]]:
     nodes_with_warnings: dict[str, list[str]] = {}
     summary = _summarize(_events(run))
     for node in summary.nodes:
-        fatal_lines, last_errors, warnings = _notable_lines(run / "logs" / f"{node}.log")
+        log = (run / "logs" / f"{node}.log").absolute()
+        fatal_lines, last_errors, warnings = _notable_lines(log, log.stat().st_size if log.exists() else 0)
         if fatal_lines:
             nodes_with_fatal[node] = fatal_lines
         elif last_errors:
@@ -58,27 +60,32 @@ def error_lines(run: Path) -> dict[str, list[str]]:
     return crashed | by_severity  # the keys of the left operand come first
 
 
-def _notable_lines(log: Path) -> tuple[list[str], list[str], list[str]]:
+@lru_cache(maxsize=1024)
+def _notable_lines(log: Path, _size: int) -> tuple[list[str], list[str], list[str]]:
     """Return a log's first fatal lines, its last errors, and the last warnings after those errors."""
     fatal_lines: list[str] = []
     last_errors: deque[str] = deque(maxlen=MAX_LINES)
     warnings: deque[str] = deque(maxlen=MAX_WARNINGS)
-    for line in _lines(log):
+    for line in _raw_lines(log):
         # The lines that follow a fatal one are kept too, because they hold its stack trace.
-        if len(fatal_lines) < MAX_FATAL_LINES and (fatal_lines or _FATAL.search(line)):
+        if len(fatal_lines) < MAX_FATAL_LINES and (fatal_lines or _FATAL.search(line, 0, MAX_LINE_CHARS)):
             fatal_lines.append(line)
-        elif _ERROR.search(line):
+        elif _ERROR.search(line, 0, MAX_LINE_CHARS):
             last_errors.append(line)
             warnings.clear()
-        elif _WARNING.search(line):
+        elif _WARNING.search(line, 0, MAX_LINE_CHARS):
             warnings.append(line)
-    return fatal_lines, list(last_errors), list(warnings)
+    return _quotable(fatal_lines), _quotable(last_errors), _quotable(warnings)
 
 
-def _lines(log: Path) -> Iterator[str]:
-    """Yield a log's lines, truncated and redacted; nothing if it is unreadable."""
+def _raw_lines(log: Path) -> Iterator[str]:
     with suppress(OSError), log.open(errors="replace") as stream:
-        yield from (printable(_UNPRINTABLE.sub("", line))[:MAX_LINE_CHARS] for line in stream)
+        yield from (_UNPRINTABLE.sub("", line) for line in stream)
+
+
+def _quotable(lines: Iterable[str]) -> list[str]:
+    """Redact and truncate lines. This is too slow for a whole log."""
+    return [printable(line)[:MAX_LINE_CHARS] for line in lines]
 
 
 @dataclass
@@ -149,7 +156,7 @@ def _versions(run: Path, summary: _Summary) -> list[str]:
     """Format the programs, and the version that the nodes reported or logged, as those may be wrappers."""
     versions = [f"the nodes report: {version}" for version in sorted(summary.reported_versions)]
     for node in () if versions else summary.nodes[:1]:
-        start_up = islice(_lines(run / "logs" / f"{node}.log"), START_UP_LINES)
+        start_up = _quotable(islice(_raw_lines(run / "logs" / f"{node}.log"), START_UP_LINES))
         versions += [f"{node} logs: {line}" for line in islice(filter(_VERSION.search, start_up), 2)]
     hint = [] if versions else ["The nodes reported no version. Add it, if these names do not show it."]
     return ["## Versions", fenced("\n".join([*versions, *summary.programs])), *hint]
