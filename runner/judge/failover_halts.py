@@ -64,7 +64,7 @@ def _is_usual(grace: Window, track: Track, start: float, end: float) -> bool:
     memory, fact, sample_s = grace.memory, progress_fact(track.that), grace.frame.sample_s
     interval, highs = memory.interval(fact), memory.highs(fact)
     nodes = [node for node in (track.last.nodes if track.last else ()) if node in highs]
-    stops = {node: tuple(memory.states.exempt(node, Duty.KEEP_UP).overlapping(start, end)) for node in nodes}
+    stops = {node: tuple(memory.states.exempt(node, Duty.KEEP_UP).overlapping(start, end)) for node in highs}
     if all(stops.values()):  # the chain halted with them
         stops = dict.fromkeys(nodes, ())
     targets = {(id(highs[node]), stops[node]): highs[node] for node in nodes}

@@ -120,6 +120,8 @@ FOUND = {
     "connections read just after a fast restart": 9433,
     "baseline that begins inside a usual gap": 4640,
     "slowdown that begins like a usual gap, and then grows": 39346,
+    "healthy roll whose last sample has only a restarted node": 28624,
+    "change in the last response of a stopping node": 17292,
 }
 
 

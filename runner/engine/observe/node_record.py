@@ -128,7 +128,10 @@ class NodeRecord:
         facts = merge_facts(self.queries)
         for chain in self.chains.values():
             chain.update(facts if is_responsive else {}, t)
+        has_just_gone = is_responsive is False and self._status is not None and self._status[0]
         entry = self._changed_status(status, facts, is_key_frame)
+        if has_just_gone and "response" not in entry and not self._repeat_facts:
+            entry |= self._last_values(facts, is_key_frame)
         if is_responsive and (changed := self._changed_facts(facts, is_key_frame)):
             entry["facts"] = changed
         if is_responsive and (observed := self._changed_times(is_key_frame)):
@@ -139,6 +142,22 @@ class NodeRecord:
                     entry["every_s"] = intervals_s
         if points := self._new_points():
             entry["points"] = points
+        return entry
+
+    def _last_values(self, facts: dict[str, Any], is_key_frame: bool) -> NodeEntry:
+        """Return what other queries still read in the round in which the first one got no response."""
+        # A fact that has fallen back to another query may differ for that reason alone.
+        failed = {name for one in self._polled if one.failed for name in one.definition.observer.facts}
+        read = {
+            name for one in self._polled if not one.definition.is_by_height for name in one.facts
+        } - failed
+        news = {n: value for n, value in facts.items() if n in read and self.facts.get(n, value) != value}
+        if not news:
+            return {}
+        entry: NodeEntry = {"facts": self._changed_facts(self.facts | news, is_key_frame)}
+        if times := {name: t for name, t in event_times(self.queries).items() if name in news}:
+            self._observed = self._observed | times
+            entry["observed"] = dict(times)
         return entry
 
     def _changed_status(
