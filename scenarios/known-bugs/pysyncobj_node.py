@@ -5,6 +5,7 @@ Usage: pysyncobj_node.py DATA SELF PEER,PEER
 
 import json
 import logging
+import secrets
 import socketserver
 import sys
 import threading
@@ -33,7 +34,7 @@ class Store(SyncObj):
 
 
 class Api(BaseHTTPRequestHandler):
-    """Serves /status, /local/KEY and /OPERATION/KEY/VALUE/EXPECTED."""
+    """Serves /status, /fill/KILOBYTES, /compact, /local/KEY and /OPERATION/KEY/VALUE/EXPECTED."""
 
     def do_GET(self) -> None:
         """Respond with JSON."""
@@ -47,6 +48,13 @@ class Api(BaseHTTPRequestHandler):
                     "applied": store.raftLastApplied,
                     "term": store.raftCurrentTerm,
                 }
+            elif operation == "fill":
+                for number in range(int(arguments[0])):
+                    store.change("put", f"filler{number}", secrets.token_hex(500))
+                body = {}
+            elif operation == "compact":
+                store.forceLogCompaction()
+                body = {}
             elif operation == "local":
                 value = store.items.get(arguments[0])
                 code, body = 404 if value is None else 200, {"value": value}

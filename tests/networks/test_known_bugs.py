@@ -39,6 +39,7 @@ SYMPTOMS = {
     "nats-power-loss": ("nats-server-2.15.1", "is missing"),
     "pysyncobj-deposed": ("pysyncobj-0.3.17", "height did not rise"),
     "pysyncobj-forgotten-term": ("pysyncobj-0.3.11", "is missing|not linearizable"),
+    "pysyncobj-snapshot": ("pysyncobj-0.3.17", "is missing at n1, n2, n3"),
     "redis-power-loss": ("redis-server", "is missing at r1, r2, r3"),
     "zookeeper-snapshot": ("zookeeper-3.9.6", "code 1"),
 }
