@@ -118,6 +118,7 @@ FOUND = {
     "healthy roll with rare polls": 13688,
     "block from before a kill": 11633,
     "connections read just after a fast restart": 9433,
+    "connections read just after a slow stop and a fast start": 32090,
     "baseline that begins inside a usual gap": 4640,
     "slowdown that begins like a usual gap, and then grows": 39346,
     "healthy roll whose last sample has only a restarted node": 28624,

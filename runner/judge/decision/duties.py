@@ -62,7 +62,7 @@ def when_connections_were_read(view: Instant) -> Snapshot:
         for start in states.starts(node)
         if start.responded == now.t < start.grace_end
         # After a restart between two samples, an unchanged response has no recorded time.
-        if now.took_s or start.commanded > now.t - view.sample_s
+        if now.took_s or start.began > now.t - view.sample_s
     }
     return replace(now, nodes={**now.nodes, **starting}) if starting else now
 
