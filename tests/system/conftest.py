@@ -117,7 +117,7 @@ class Trial:
         where = ["nsenter", "-t", str(self.status()["agent"]), "-n"]
         return subprocess.run([*where, *words], text=True, capture_output=True, check=False)
 
-    def end(self, within_s: float = 90) -> CommandResult:
+    def end(self, within_s: float = 240) -> CommandResult:
         """Wait for the end."""
         out, err = self.process.communicate(timeout=within_s)
         return CommandResult(self.process.returncode, out, err)
@@ -271,6 +271,7 @@ def trial(tmp_path: Path) -> Iterator[Callable[..., Trial]]:
             stderr=subprocess.PIPE,
             stdin=subprocess.DEVNULL,
             process_group=0 if own_group else None,
+            start_new_session=not own_group,  # Linux divides the CPU among sessions, and each node has one
         )
         started.append(process)
         return Trial(process, out)
