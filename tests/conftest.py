@@ -68,8 +68,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Save the quick tests from importing the files that have none of them."""
-    if config.option.markexpr != "not long" or not collection_path.match("test_*.py"):
+    """Do not import the files that can have none of the selected tests."""
+    if not collection_path.match("test_*.py"):
+        return None
+    if (stage := config.option.stage) in stages.FULL:
+        return stages.full_stage_of(str(collection_path.relative_to(HERE.parent))) != stage or None
+    if config.option.markexpr != "not long":
         return None
     text = collection_path.read_text()
     in_long_folder = collection_path.relative_to(HERE).parts[0] in LONG_FOLDERS

@@ -24,7 +24,7 @@ FULL = {
     "emulators": ("emulated/",),
     "other": ("",),
 }
-"""Stage → prefixes of test IDs. The first match counts. Split a stage that approaches 45 minutes."""
+"""Stage → prefixes of test files. The first match counts. Split a stage that approaches 45 minutes."""
 
 _MATCHERS = {stage: matcher(prefixes) for stage, prefixes in FULL.items()}
 
@@ -35,12 +35,16 @@ def is_core(item):
     return mark is not None and (not mark.args or item.name.partition("[")[2].removesuffix("]") in mark.args)
 
 
+def full_stage_of(path):
+    return next(stage for stage, prefixes in _MATCHERS.items() if prefixes.match(path))
+
+
 def stage_of(item):
     markers = {mark.name for mark in item.iter_markers()}
     if "long" not in markers:
         return "quick"
     if "full" in markers:
-        return next(stage for stage, prefixes in _MATCHERS.items() if prefixes.match(item.nodeid))
+        return full_stage_of(item.nodeid.partition("::")[0])
     return "live" if markers & LIVE_MARKERS else "offline"
 
 
