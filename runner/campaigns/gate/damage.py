@@ -16,6 +16,11 @@ from runner.records.verdict import Verdict
 from runner.reports.formatting import count
 
 DAMAGE, LIVENESS = "no damage", "liveness"
+_IDLE = "the chain did not grow, and no workload was checked; add a workload, or waive 'progress'"
+_HALTED = (
+    "the network was out of service while a fault impaired every quorum; "
+    "if that is acceptable, waive 'available' for the step"
+)
 
 
 def damage_in(verdict: Verdict) -> tuple[Incident, ...]:
@@ -61,10 +66,15 @@ def no_damage(results: Sequence[Result]) -> Rule:
 
 
 def liveness(results: Iterable[Result]) -> Rule:
-    """Report the series that held without showing that the network does any work."""
-    idle = list(dict.fromkeys(result.trial.series for result in results if result.held and result.is_idle))
-    text = "the chain did not grow, and no workload was checked; add a workload, or waive 'progress'"
-    return Rule(LIVENESS, gaps=[f"{short_list(idle)}: {text}"] if idle else [])
+    """Report the series that held although the network did no work, or ceased to under a fault."""
+    held = [result for result in results if result.held]
+    idle = [result for result in held if result.is_idle]
+    halted = [result for result in held if any(one.cause == "impaired" for one in result.not_checked)]
+    rule = Rule(LIVENESS)
+    for trials, text in ((idle, _IDLE), (halted, _HALTED)):
+        if series := list(dict.fromkeys(result.trial.series for result in trials)):
+            rule.gaps.append(f"{short_list(series)}: {text}")
+    return rule
 
 
 def to_json(results: Sequence[Result]) -> dict[str, Any]:

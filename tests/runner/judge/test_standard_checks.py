@@ -30,6 +30,7 @@ def rollback_at(t):
     return at_n1(t, lambda t: chain(t) | {"finalized": chain(t - 5)["finalized"]}, t + 1)
 
 
+SLOW_LINKS = 12.5, {"links": {"blocks": [NODES], "shaped": [[0, 0, {"delay_ms": 150}]]}}
 DEFECTS = {
     "fork": (at_n1(HEAL, forked_head), "agree", "unrecovered"),
     "stuck node": (at_n1(HEAL, lambda t: chain(HEAL)), "progress", "unrecovered"),
@@ -73,10 +74,15 @@ def failed(verdict):
 
 @pytest.mark.parametrize(("halt_s", "causes"), [(2, []), (9, ["impaired"])])
 def test_an_outage_under_slow_links_is_not_reported_as_availability(halt_s, causes):
-    slow = {"links": {"blocks": [NODES], "shaped": [[0, 0, {"delay_ms": 150}]]}}
-    verdict = verdict_of(lambda t, node: chain(14 if 14 < t < 14 + halt_s else t), models=[(12.5, slow)])
+    verdict = verdict_of(lambda t, node: chain(14 if 14 < t < 14 + halt_s else t), models=[SLOW_LINKS])
     assert [one.cause for one in verdict.not_checked if one.check == "available"] == causes
     assert any(one.name == "quorum available" for one in verdict.expectations) != bool(causes)
+
+
+def test_a_waiver_of_the_step_accepts_an_outage_under_slow_links():
+    waiver = {"check": "available", "steps": "split", "reason": "it may halt"}
+    verdict = verdict_of(lambda t, node: chain(14 if 14 < t < 23 else t), models=[SLOW_LINKS], waive=[waiver])
+    assert "impaired" not in [one.cause for one in verdict.not_checked]
 
 
 def test_a_healthy_network_holds_and_lists_what_was_not_checked():

@@ -8,6 +8,7 @@ import pytest
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
 from runner.records.blind_spots import Incident
+from runner.records.standard_checks import NotChecked
 from runner.scenario import load
 from runner.scenario.standard_checks import deadline_of
 from tests.runner.campaigns.builders import gate, results
@@ -32,6 +33,12 @@ def test_no_allowance_excuses_damage(mark, format, answer):
 
 def test_a_network_that_did_no_work_is_not_launched():
     assert decide(gate("s", format=2), results("s", "+", is_idle=True)).answer == "cannot tell"
+
+
+@pytest.mark.parametrize(("cause", "answer"), [("impaired", "cannot tell"), ("unobserved", "launch")])
+def test_a_network_that_halted_under_slow_links_is_not_launched(cause, answer):
+    trials = results("s", "+", not_checked=(NotChecked("available", "no new block", cause),))
+    assert decide(gate("s", format=2), trials).answer == answer
 
 
 def test_each_declared_version_is_tried_and_the_leader_is_paused(tmp_path):
