@@ -80,14 +80,6 @@ def unsettled_excess(window: Window, track: Track) -> Resolution | None:
     return None
 
 
-def doubted_outage(window: Window, track: Track) -> Resolution | None:
-    """Return unknown if an outage seemed to exceed its limit. The resolution does not excuse that gap."""
-    if window.phase == "after" or window.expectation.missing or window.frame.tolerate_s:
-        return None
-    findings = (one.finding for one in track.sample_results if one.finding.outages and one.is_gap)
-    return next((unknown(one.reason, one.remedy) for one in findings), None)
-
-
 def _noise(window: Window, track: Track) -> Spans:
     """Return the brief failures that polling a healthy network produces."""
     samples = track.all_results

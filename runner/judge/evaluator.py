@@ -64,7 +64,15 @@ class Evaluation:
         if not self.counts_silence and (silences := self.signal.interrupted_silences()):
             gaps |= silences.grow(self.frame.sample_s - EPSILON, self.frame.sample_s - EPSILON) & self.window
         unobserved_s = gaps.total - len(gaps) * self.frame.sample_s  # one interval between results is normal
-        return NEVER if unobserved_s <= self.missing * (self.window.total + EPSILON) + EPSILON else gaps
+        return (NEVER if self._may_miss(unobserved_s) else gaps) | self._doubted_outages
+
+    @cached_property
+    def _doubted_outages(self) -> Spans:
+        outages = Spans(self.signal.doubted_outages)
+        return NEVER if self._may_miss(outages.total + len(outages) * self.frame.sample_s) else outages
+
+    def _may_miss(self, seconds: float) -> bool:
+        return seconds <= self.missing * (self.window.total + EPSILON) + EPSILON
 
     @cached_property
     def seen(self) -> Reading:
@@ -75,7 +83,7 @@ class Evaluation:
     def worst(self, margin_s: float = 0.0) -> Reading:
         """Count each gap as a failure, which a sample would have shown only ``margin_s`` after the last."""
         signal = self.signal
-        gaps = self.gaps - signal.known.grow(margin_s, margin_s)
+        gaps = (self.gaps - signal.known.grow(margin_s, margin_s)) | self._doubted_outages
         silences = signal.spans(Seen.SILENT) - self.gaps if self.counts_silence else NEVER
         met, failed = signal.spans(Seen.MET), signal.spans(Seen.FAILED) | gaps
         return Reading(met, failed, signal.proofs, silences, gaps, self._owed_s)

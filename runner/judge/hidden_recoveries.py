@@ -8,7 +8,6 @@ from math import inf
 
 from runner.judge.decision.view import View
 from runner.judge.findings.finding import Answer, Finding
-from runner.judge.findings.spans import Span
 
 
 @dataclass
@@ -18,7 +17,7 @@ class HiddenRecoveries:
     _stopped_at: dict[str, float] = field(default_factory=dict)
     _failing_since: dict[str, float] = field(default_factory=dict)
     _complied: set[str] = field(default_factory=set)
-    _absences: list[Span] = field(default_factory=list)
+    _absences: list[tuple[str, float, float]] = field(default_factory=list)
     """From each stop of a failing node until it was seen to comply."""
     _absent_since: dict[str, float] = field(default_factory=dict)
 
@@ -30,7 +29,7 @@ class HiddenRecoveries:
                 self._failing_since.pop(node, None)
                 self._stopped_at.pop(node, None)
                 if node in self._absent_since:
-                    self._absences.append((self._absent_since.pop(node), view.now.t))
+                    self._absences.append((node, self._absent_since.pop(node), view.now.t))
             elif answer is Answer.VIOLATED:
                 self._failing_since[node] = min(view.now.t, self._failing_since.get(node, inf))
         for node, since in self._failing_since.items():
@@ -49,8 +48,9 @@ class HiddenRecoveries:
 
     def shown_at(self, t: float) -> float:
         """Return when a pass from ``t`` on first included the failing nodes that were stopped then."""
-        return max((end for start, end in self._absences if start <= t < end), default=t)
+        return max((end for _, start, end in self._absences if start <= t < end), default=t)
 
-    def stopped_by(self, t: float) -> list[str]:
-        """Return the nodes that had been stopped by ``t``, and were not seen to comply since."""
-        return sorted(node for node, stopped_at in self._stopped_at.items() if stopped_at <= t)
+    def stopped_by(self, t: float, deadline: float) -> list[str]:
+        """Return the nodes that had been stopped by ``t``, and were not seen to comply in time."""
+        late = {node for node, start, end in self._absences if start <= t and end > deadline}
+        return sorted(late.union(node for node, stopped_at in self._stopped_at.items() if stopped_at <= t))

@@ -60,6 +60,8 @@ class Signal:
         """Whether the latest pass needs more than time to count: a further rise, or a fuller average."""
         self.leak: Span | None = None
         """The period for which an amount has been above its limit, unless that was seen to end."""
+        self.doubted_outages: list[Span] = []
+        """The gaps in which an outage seemed to exceed its limit. The resolution does not excuse them."""
 
     def extend(self, samples: Iterable[SampleResult]) -> Signal:
         """Add results in order, and return the signal."""
@@ -89,6 +91,9 @@ class Signal:
             self._streak = None
         if seen is Seen.MET:
             self._note_proof(t, finding)
+        if seen is Seen.GAP and finding.outages:
+            outages = self.doubted_outages
+            outages.append((outages.pop()[0] if outages and outages[-1][1] == self.last_sample else t, t))
         if seen not in (Seen.GAP, Seen.SILENT):
             self._last_known = t
         self.last_sample = t

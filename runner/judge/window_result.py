@@ -28,8 +28,7 @@ def resolve(window: Window) -> Resolution:
     results = [resolve_track(window, track) for track in window.tracks()]
     member_results = results[-len(window.member_tracks) :]
     errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.member_tracks if track.error]
-    checks = doubts.unsettled_excess, doubts.doubted_outage
-    unsettled = filter(None, (check(window, track) for check in checks for track in window.member_tracks))
+    unsettled = filter(None, (doubts.unsettled_excess(window, track) for track in window.member_tracks))
     resolution = worst([*errors, *results, *_at_run_end(window), *unsettled])
     if window.phase == "before" and resolution.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.

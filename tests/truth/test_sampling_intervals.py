@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from faults.fields import parse_duration
 from runner.judge.decision.claimed_period import COMMAND_S
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, expect, names, scenario
@@ -57,3 +58,15 @@ def test_a_halt_that_the_samples_prove_too_long_does_not_hold(is_slowed, every_s
     halted = [t for t in times if start < t < end]
     failure = "unknown" if is_slowed else "violated"
     assert found.verdict == (failure if halted[-1] - halted[0] > 7.7 else "held")
+
+
+def test_slow_links_never_turn_a_violation_into_a_pass(every_s, seed):
+    rng = Random(seed)
+    start = SPLIT + 1 + rng.uniform(0.1, 2 * every_s)
+    end = start + 7.7 + rng.uniform(1, 4) * every_s
+    that = {"available": {"within": "7700ms", "fact": "x"}}
+    window = [{"tolerate": parse_duration("400ms")}, {"missing": 0.001}][seed % 2]
+    journal = run(lambda t: {"x": int(100 * (start if start < t < end else t))}, end + 2 * every_s, every_s)
+    plain, _ = result(journal, expect("always", that, **window))
+    slowed, _ = result(journal.model(SPLIT + 0.05, SLOW_LINKS), expect("always", that, **window))
+    assert (plain.verdict, slowed.verdict) != ("violated", "held")

@@ -95,12 +95,13 @@ class ValueChanges:
         return min(self._view.now.t, self._view.first_after(node, self._fact, process.started))
 
     def _in_stop(self, process: Process) -> Iterator[ValueChange]:
-        """Yield the first change that a predecessor made while it stopped, unless it followed others."""
+        """Yield the changes that a predecessor made while it stopped, unless it followed others."""
+        if self._moves_by_itself():
+            return
         signalled = self._view.last_before(self._node, self._claimed.start)
         for (_, old), (date, new) in pairwise(self._memory.values(self._fact, self._node, signalled)):
             if old != new and date <= process.predecessor_until:
                 yield from self._across(process, date)
-                return
 
     def _across(self, process: Process, until: float) -> Iterator[ValueChange]:
         """Compare a new process's value at ``until`` with its predecessor's, unless it followed others."""

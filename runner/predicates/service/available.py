@@ -179,8 +179,8 @@ class Available(Predicate, name="available", short="within"):
             distance=end - start - allowed_s,
             unit="s",
             causes=tuple(replace(cause, nodes=period.healthy) for cause in work.causes or [Cause()]),
-            outages=Spans([(start, end)]),
-            allowed_s=allowed_s,
+            outages=Spans([(start + allowed_s - within_s, end)]),  # without the error of the polls
+            allowed_s=within_s,
         )
 
     def _unexamined_outage(self, works: Sequence[Work], view: View) -> Gap | None:

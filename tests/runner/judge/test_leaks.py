@@ -93,6 +93,13 @@ def test_a_recovery_is_not_dated_by_the_kill_of_the_failing_node():
     assert result(journal, "ok").recovery_s == pytest.approx(6.5, abs=0.5)
 
 
+@pytest.mark.parametrize("back", [18.2, 19, 20, 25])
+def test_a_failing_node_that_stays_down_past_the_deadline_has_not_recovered_by_it(back):
+    world = World(NODES, lambda t, node: {"ok": node != "n1" or not 9 < t < 15})
+    journal = Journal(world, 30).split(8, 10, SIDES).kill(13, back, ["n1"], "later")
+    assert result(journal, "ok").verdict == "unknown"
+
+
 @pytest.mark.parametrize(("within", "verdict"), [("2s", "unknown"), ("8s", "held")])
 def test_a_kill_does_not_settle_an_overdue_excess(within, verdict):
     journal = run(high((1.2, 2.4), (3.2, 4.4), (10, 14.5))).kill(14, 15, NODES, "later")

@@ -103,3 +103,15 @@ def test_slow_polls_in_a_roll_distort_no_figure_or_reason():
     assert all("'every'" in found[name]["remedy"] for name in ("not-polled", "polled-too-rarely"))
     assert "stopping" in found["stopping"]["reason"]
     assert all(one["examined"] for one in found["short-halt"]["coverage"])
+
+
+@pytest.mark.parametrize(("second", "verdict"), [("b", "held"), ("own", "violated")])
+def test_a_shared_change_in_a_stop_does_not_hide_the_next_one(second, verdict):
+    def value(t, node):
+        return "a" if t < 10.7 else second if node == "n1" and 11.7 < t < 13 else "b"
+
+    assert rolled(value, 10, 20, stop_s=3) == verdict
+
+
+def test_a_counter_may_keep_rising_during_a_stop_before_the_window():
+    assert rolled(lambda t, node: min(129, int(10 * t) + int(node[1])), 10, 20, stop_s=3) == "held"

@@ -322,12 +322,16 @@ def test_a_deployed_node_that_exited_before_the_steady_state_is_not_free_of_cras
     assert judge(checked, journal.events()).expectations[0].verdict == verdict
 
 
-def rolled(value, *starts):
-    """Return the result of ``unchanged`` after a roll from n1 onwards, in which each stop takes 1 s."""
+def rolled(value, *starts, stop_s=1.0):
+    """Return the result of ``unchanged`` after a roll from n1 onwards."""
     journal, targets = None, names(len(starts))
     for node, start in zip(targets, starts, strict=True):
         journal = restarted(
-            node=node, start=start, journal=journal, facts=lambda t, one: {**chain(t), "x": value(t, one)}
+            stop_s,
+            node=node,
+            start=start,
+            journal=journal,
+            facts=lambda t, one: {**chain(t), "x": value(t, one)},
         )
     first, *others = (event for event in journal.extra if event["event"] == "step")
     for event in others:
