@@ -201,7 +201,7 @@ def _describe(search: Search, tally: SearchTally) -> str:
         scope = " under the verified faults" if unverified else ""
         lines.append(f"no violation found in {trials} ({tally}){scope}; {report_file}")
     if search.findings:
-        lines += [f"unresolved failure in {reason}" for reason in search.unresolved]
+        lines += [f"unresolved: {reason}" for reason in search.unresolved]
     for finding in search.findings:
         lines += _finding_lines(finding, trials)
     return "\n".join(map(clean, lines))

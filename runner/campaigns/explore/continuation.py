@@ -15,7 +15,7 @@ from runner.campaigns import trial_identity
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.documents import chosen_limit
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage
-from runner.campaigns.explore.search_space import SearchSpace
+from runner.campaigns.explore.search_space import Schedule, SearchSpace
 from runner.campaigns.gate.folder import TRIALS
 from runner.input_files import read_json
 from runner.records.standard_checks import Derived
@@ -28,6 +28,14 @@ UNCHECKED = "earlier"
 
 
 @dataclass
+class PendingRerun:
+    """A schedule whose writes had not been read back when its search ended."""
+
+    schedule: Schedule
+    timeline: list[dict[str, Any]]
+
+
+@dataclass
 class Earlier:
     """The part of ``search.json`` from which a search continues. Older versions lack some of it."""
 
@@ -36,6 +44,7 @@ class Earlier:
     coverage: Coverage = field(default_factory=Coverage)
     cases: list[Counterexample] = field(default_factory=list)
     derived: Derived | None = None
+    reruns: list[PendingRerun] = field(default_factory=list)
 
 
 _EARLIER = TypeAdapter(Earlier)
@@ -60,9 +69,10 @@ def archive_unknown(folder: Path) -> None:
             file.with_suffix(".md").rename(archived.with_suffix(".md"))
 
 
-def stored_cases(cases: Sequence[Counterexample]) -> Any:
-    """Serialize findings completely."""
-    return _EARLIER.dump_python(Earlier(cases=list(cases)), mode="json")["cases"]
+def stored_work(cases: Sequence[Counterexample], reruns: Sequence[PendingRerun] = ()) -> Any:
+    """Serialize the findings completely, and the pending reruns."""
+    earlier = Earlier(cases=list(cases), reruns=list(reruns))
+    return _EARLIER.dump_python(earlier, mode="json", include={"cases", "reruns"})
 
 
 def read_earlier(folder: Path, scenario: str) -> Earlier:
@@ -95,14 +105,14 @@ def is_relaxed(limit: str, scenario: Scenario) -> bool:
     return scenario.format == 1 and not (old and new and float(new[0]) <= float(old[0]))
 
 
-def can_rerun(finding: Counterexample, space: SearchSpace) -> bool:
-    """Return whether a finding's schedule still means the same faults."""
+def can_rerun(stored: Counterexample | PendingRerun, space: SearchSpace) -> bool:
+    """Return whether a stored schedule still means the same faults."""
 
     def faults(timeline: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
         return [{k: v for k, v in step.items() if k not in ("when", "within")} for step in timeline]
 
     try:
-        return faults(space.timeline(finding.schedule)) == faults(finding.timeline)
+        return faults(space.timeline(stored.schedule)) == faults(stored.timeline)
     except LookupError:
         return False
 

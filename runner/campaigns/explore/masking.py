@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from math import inf
+from math import inf, nextafter
 
 from faults.conditions.syscalls import SyscallRules
 from faults.model import LinkCondition, Status
@@ -42,20 +42,29 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
         # Fsync faults and crash points show only when the node writes to its disk.
         needs_writes = bool(claims & {"fsync", "crash_point"})
         needs_sample = bool(claims & {"clock", "starved", "paused"})  # "starved" is a resource limit
-        if claims & {"paused", "restarted"} and not _has_running_targets(occurrence, predicted):
-            return occurrence.step
         if needs_writes or needs_sample:
             observable_s = _observable_s(occurrence, predicted, may_share_target, needs_writes)
             required_s = SYSCALL_S if needs_writes else SAMPLE_S
             if observable_s < required_s:
                 return occurrence.step
-    return ""
+    return futile_step(plan, predicted)
 
 
-def _has_running_targets(occurrence: PlannedOccurrence, predicted: Sequence[PlannedPhase]) -> bool:
-    first = next((phase for phase in reversed(predicted) if phase.start_s <= occurrence.start_s), None)
-    targets = occurrence.chosen.targets
-    return first is None or all(_is_observable(node, first, needs_writes=False) for node in targets)
+def futile_step(plan: Plan, predicted: Sequence[PlannedPhase]) -> str:
+    """Return the name of a step that has no running process to stop, or "" if there is none."""
+    return next((one.step for one in plan.occurrences if _is_futile(one, predicted)), "")
+
+
+def _is_futile(occurrence: PlannedOccurrence, predicted: Sequence[PlannedPhase]) -> bool:
+    def statuses(at_s: float) -> set[Status]:
+        latest = [phase for phase in predicted if phase.start_s <= at_s][-1:]
+        return {phase.model.status_of(node).status for phase in latest for node in occurrence.chosen.targets}
+
+    claims = occurrence.fault.claims()
+    if claims & {"paused", "restarted"} and Status.DOWN in statuses(occurrence.start_s):
+        return True
+    before = statuses(nextafter(occurrence.start_s, -inf))
+    return (claims, before) in (({"down"}, {Status.DOWN}), ({"paused"}, {Status.PAUSED}))
 
 
 def _observable_s(

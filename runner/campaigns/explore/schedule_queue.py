@@ -19,7 +19,7 @@ from runner.campaigns.explore.hazards import (
     label_of,
     power_loss_defaults,
 )
-from runner.campaigns.explore.masking import masked_step
+from runner.campaigns.explore.masking import futile_step, masked_step
 from runner.campaigns.explore.operations import membership_changes
 from runner.campaigns.explore.orderings import planned_orderings
 from runner.campaigns.explore.pace import Pace
@@ -365,14 +365,14 @@ class ScheduleQueue:
         power_losses = power_loss_defaults(self._space) if spent < POWER_LOSS_FROM else set()
         return hazardous_defaults(self._space, labels) | power_losses
 
-    def _masked_default(self, schedule: Schedule, plan: Plan) -> str:
+    def _masked_step(self, schedule: Schedule, plan: Plan) -> str:
         """Return the name of a step whose effect the other steps would hide, or "" if there is none.
 
-        Such a step would stay unverified and make its trial inconclusive. Only searches that use the default
-        faults are checked.
+        Such a step would stay unverified and make its trial inconclusive. Requested faults are rejected only
+        if that is certain.
         """
         if not self._space.defaults:
-            return ""
+            return futile_step(plan, phases(plan))
         steps = {self._space.name(step): step for step in schedule}
         return masked_step(plan, lambda name, other: steps[name].may_share_target(steps[other]))
 
@@ -383,7 +383,7 @@ class ScheduleQueue:
         plan, problem = self._plan(schedule)
         if plan is None:
             return None, problem
-        if masked := self._masked_default(schedule, plan):
+        if masked := self._masked_step(schedule, plan):
             return None, f"the other steps would hide the effect of '{masked}'"
         if len(membership_changes(plan.scenario)) > 1 and self._space.defaults:
             return None, "it changes the membership twice"  # which may remove a node that is no member

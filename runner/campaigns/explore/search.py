@@ -15,9 +15,11 @@ from typing import Any
 from runner.campaigns.explore.continuation import (
     UNCHECKED,
     Earlier,
+    PendingRerun,
     archive_unknown,
+    can_rerun,
     last_trial,
-    stored_cases,
+    stored_work,
 )
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage
 from runner.campaigns.explore.hazards import (
@@ -89,13 +91,16 @@ class Search(Rechecker):
     """What the first steady state showed, to which the schedules are adapted in format 2."""
 
     def continue_from(self, earlier: Earlier) -> None:
-        """Take over the coverage and the findings of the earlier searches in the folder."""
+        """Take over the coverage, findings and pending reruns of the earlier searches in the folder."""
         self.trials = self.earlier_trials = last_trial(self.folder)
         self.coverage = replace(earlier.coverage, skipped=[])
         self.seed = self.seed if earlier.seed is None else earlier.seed  # the findings' targets depend on it
         self._cases = [Case(finding, is_earlier=True) for finding in earlier.cases]
         if earlier.derived and self.scenario.format > 1:
             self._adopt(earlier.derived)
+        self._reruns = [one.schedule for one in earlier.reruns if can_rerun(one, self.space)]
+        if len(self._reruns) < len(earlier.reruns):
+            self.unresolved.append("the faults have changed, so a possible loss of writes was not rerun")
 
     def _record(self, trial: Trial, *, is_new: bool) -> None:
         if self.scenario.format > 1 and self._derived is None:
@@ -402,7 +407,8 @@ class Search(Rechecker):
     def _save(self) -> None:
         data = {"schema": 0, "seed": self.seed, "scenario": self.scenario.name, **self.to_json()}
         data["derived"] = self._derived and asdict(self._derived)
-        data["cases"] = stored_cases([case.finding for case in self._cases])
+        reruns = [PendingRerun(schedule, self.space.timeline(schedule)) for schedule in self._reruns]
+        data |= stored_work([case.finding for case in self._cases], reruns)
         RunDirectory(self.folder).write(self.folder / FILE, json.dumps(data, indent=2) + "\n")
 
     # -- simulation

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from runner.campaigns.explore.continuation import is_relaxed, read_earlier, stored_cases
+from runner.campaigns.explore.continuation import is_relaxed, read_earlier, stored_work
 from runner.campaigns.explore.documents import chosen_limit, finding_text, required_availability, trial_text
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.inputs import load_space
@@ -125,7 +125,7 @@ def test_an_outage_from_an_earlier_release_keeps_its_symptom_until_its_limit_is_
     limit = chosen_limit(store())
     symptom = Symptom("('availability', 'available')", "", group="availability")
     finding = replace(Counterexample(tmp_path, [], "", 3, 3), symptom=symptom, limit=limit)
-    (tmp_path / "search.json").write_text(json.dumps({"cases": stored_cases([finding])}))
+    (tmp_path / "search.json").write_text(json.dumps(stored_work([finding])))
     assert read_earlier(tmp_path, "").cases[0].symptom.key == "('quorum available', 'available')"
     changes = (
         AFTER.replace("90", "60"),

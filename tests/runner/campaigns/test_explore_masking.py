@@ -72,3 +72,11 @@ def test_schedule_with_a_masked_fault_is_rejected_unless_the_user_requested_the_
     links = SearchSpace([too_short], 2, defaults=frozenset(defaults))
     queue = ScheduleQueue(store(), links, 1, Budget(1, None, lambda: 0.0))
     assert [len(trial) for trial in queue.trials(1, 1)] == [longest]
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_requested_faults_do_not_stop_a_node_that_is_already_stopped(seed):
+    space = SearchSpace([{"for": "1s", "pause": "n1"}, {"for": "1s", "kill": "n1"}], 2)
+    trials = ScheduleQueue(store(), space, seed, Budget(20, None, lambda: 0.0)).trials(1, 1)
+    overlaps = {tuple(map(space.kind, steps)) for steps in trials if 0 < steps[-1].at_s < 1}
+    assert overlaps == {("pause", "kill")}

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
+from runner.campaigns.explore.continuation import read_earlier
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import Coverage, FaultCoverage
 from runner.campaigns.explore.investigation import RATE_RUNS, SHORT, Case
@@ -140,6 +141,14 @@ def test_a_continued_search_does_not_count_reruns_that_were_cut_short(tmp_path):
     search = continued(tmp_path, lambda used: ["no_conflict"], lambda used: next(results))
     search._recheck_earlier()
     assert (search.findings[0].reproductions, search.findings[0].confirmation_runs) == (3, 3)
+
+
+def test_a_continued_search_reads_back_the_writes_for_which_time_ran_out(tmp_path):
+    first, search = (searching(tmp_path, lambda used: ["no_conflict"]) for _ in range(2))
+    first._reruns = [steps(1)]
+    first.run(most=None, within_s=0)
+    search.continue_from(read_earlier(tmp_path, search.scenario.name))
+    assert kinds(search.run(most=0, within_s=None).timeline) == {"pause"}
 
 
 def test_the_stored_trial_of_another_finding_is_no_rerun(tmp_path):

@@ -56,7 +56,7 @@ def test_search_varies_the_faults_per_trial_and_delays_most_power_losses_until_t
     queue = ScheduleQueue(store(), space, 7, Budget(None, 1e9, lambda: 4e8))
     queue._untried.clear()
     queue.excluded |= space.outages
-    trials = [trial for trial, _ in zip(queue.trials(3, 1), range(16), strict=False)]
+    trials = [trial for trial, _ in zip(queue.trials(3, 1), range(28), strict=False)]
     for trial in trials:
         plan, why = plan_timeline(store(), space.timeline(trial), 7)
         assert plan is not None, why
