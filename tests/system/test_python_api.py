@@ -41,7 +41,7 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     asyncio.run(asyncio.to_thread(asyncio.run, cells()))
     assert list(names["heights"]) == ["n1", "n2", "n3", "n4"]
     run = names["net"].run
-    assert [e.phase for e in run.result.expectations] == ["before", "always", "during", "after"]
+    assert [e.phase for e in run.result.expectations if not e.standard] == ["during", "after"]
     checks = [e for e in Reader(run.folder / "journal.jsonl") if e["event"] == "check"]
     assert [e["origin"] for e in checks] == ["call", "fault"]
     assert (run.folder / "report.html").is_file()
