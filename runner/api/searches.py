@@ -203,7 +203,7 @@ def _describe(search: Search, tally: SearchTally) -> str:
     if search.findings:
         lines += [f"unresolved: {reason}" for reason in search.unresolved]
     for finding in search.findings:
-        lines += _finding_lines(finding, trials)
+        lines += _finding_lines(finding)
     return "\n".join(map(clean, lines))
 
 
@@ -222,10 +222,9 @@ def _waiver_lines(search: Search) -> list[str]:
     return lines
 
 
-def _finding_lines(finding: Counterexample, trials: str) -> list[str]:
-    """Describe a schedule that violated an expectation. ``trials`` is a count such as "12 trials"."""
+def _finding_lines(finding: Counterexample) -> list[str]:
     lines = [
-        f"VIOLATED by this schedule ({trials}):",
+        "VIOLATED by this schedule:",
         *(f"  - {flow(step)}" for step in readable(finding.timeline)),
     ]
     failures = stored_failures(finding.run) if finding.run else []

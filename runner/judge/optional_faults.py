@@ -8,8 +8,8 @@ from runner.judge.fault_verification import Proof
 from runner.scenario.model import Scenario
 from runner.scenario.validation import OPTIONAL, RESOLVED
 
-_PROBED = ("link", "clock")
-"""A failed probe is evidence too. Any evidence of another fault shows that it triggered."""
+_REPORT_MISSES = ("link", "clock", "fsync")
+"""A failed probe or a bypass is evidence too. Any evidence of another fault shows that it triggered."""
 
 
 def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[str, Proof]:
@@ -20,7 +20,7 @@ def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[
         for name, proof in proofs.items()
         if proof.occurrence.kind not in kinds
         or proof.effective is not None
-        or (proof.evidence and proof.occurrence.kind not in _PROBED)
+        or (proof.evidence and proof.occurrence.kind not in _REPORT_MISSES)
         or not proof.healed
     }
     return required or proofs

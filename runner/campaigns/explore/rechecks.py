@@ -74,7 +74,10 @@ class Rechecker(Investigator):
         del evidence[0]  # it may be a trial of another program, so it must not confirm another finding
         reruns = [one for trials in self._tried.values() for one in trials]
         if reruns and self._has_changed(earlier, max(reruns, key=lambda one: one.result.trial.number)):
-            return UNCHECKED if case.finding.run == earlier.run and case in self._cases else ""
+            if case.finding.run != earlier.run or case not in self._cases:
+                return ""
+            case.finding = earlier  # the new rate is that of another program
+            return UNCHECKED
         if case.finding.timeline == earlier.timeline:
             case.finding = replace(
                 case.finding,
@@ -86,7 +89,8 @@ class Rechecker(Investigator):
     def _recheck_earlier(self) -> None:
         """Rerun the earlier findings, unfinished ones first, and archive those that no longer stand."""
         for case in sorted(self._cases, key=lambda c: (not c.finding.is_unfinished, c.finding.order())):
-            self.note(f"rerunning an earlier finding: {case.finding.reason}")
+            if self._is_in_time():
+                self.note(f"rerunning an earlier finding: {case.finding.reason}")
             if prefix := self._recheck(case):
                 self._cases.remove(case)
                 archived = replace(case.finding, file=unused_file(self.folder, prefix))

@@ -151,6 +151,14 @@ def test_a_continued_search_reads_back_the_writes_for_which_time_ran_out(tmp_pat
     assert kinds(search.run(most=0, within_s=None).timeline) == {"pause"}
 
 
+def test_an_unfinished_finding_is_not_archived_with_the_rate_of_a_fixed_program(tmp_path):
+    search, written = continued(tmp_path, lambda used: ["no_conflict"], lambda used: []), []
+    search._cases[0].finding = replace(search._cases[0].finding, reproductions=0, confirmation_runs=0)
+    search._write = written.append
+    search._recheck_earlier()
+    assert (written[-1].file.name, written[-1].confirmation_runs) == ("earlier-1.yaml", 0)
+
+
 def test_the_stored_trial_of_another_finding_is_no_rerun(tmp_path):
     search = continued(tmp_path, lambda used: ["no_conflict", "up"], lambda used: [])
     search._cases[0].finding = replace(search._cases[0].finding, is_cut_short=True)

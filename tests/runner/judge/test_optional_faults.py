@@ -31,8 +31,8 @@ def test_it_is_still_a_gap_if_requested_left_armed_or_alone(change):
     assert verdict(**change).verdict == "inconclusive"
 
 
-@pytest.mark.parametrize(("kind", "is_required"), [("link", False), ("crash_point", True)])
-def test_inconclusive_evidence_leaves_only_a_probed_fault_optional(kind, is_required):
+@pytest.mark.parametrize(("kind", "is_required"), [("link", False), ("fsync", False), ("crash_point", True)])
+def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
     proofs = {
         name: SimpleNamespace(
             occurrence=SimpleNamespace(kind=name), effective=None, healed=True, evidence=[1]
