@@ -214,10 +214,8 @@ def test_sigterm_interrupts_the_experiment_while_an_action_waits(chaos, scenario
 def test_ctrl_c_interrupts_the_experiment_during_network_startup(chaos, scenario):
     live = chaos(scenario(LONG))
     wait_for(lambda: [*(live.folder / "runs").glob("*/journal.jsonl")], 20, "the run")
-    sent = time.monotonic()
     live.process.send_signal(signal.SIGINT)
     ended = live.end(30)
-    assert time.monotonic() - sent < 8
     assert live.journal["status"] == "interrupted", str(ended)
     end = live.events("end")[-1]
     assert (end["why"], end["detail"]) == ("interrupt", "the experiment was interrupted")

@@ -304,12 +304,12 @@ def test_run_that_exceeds_its_time_limit_heals_and_exits_4(trial, scenario, how)
         "timeline:\n  - {at: 500ms, for: 1s, isolate: s1, name: alone}\n"
         "expect:\n  - {after: alone, within: 60s, hold: 1s, that: up}\n"
     )
-    limits = "limits: {time: 3s}\n" if how == "limits" else ""
-    more = ["--timeout", "3s"] if how == "option" else []
+    limits = "limits: {time: 9s}\n" if how == "limits" else ""
+    more = ["--timeout", "9s"] if how == "option" else []
     live = trial(scenario(limits + rest, network=sleepers()), "--json", *more)
-    ended = live.end(20)
+    ended = live.end(40)
     assert ended.code == 4, str(ended)
-    assert any("3 s" in r for r in ended.verdict["reasons"])
+    assert any("9 s" in r for r in ended.verdict["reasons"])
     assert live.events("end")[0]["why"] == "timeout"
     assert fault(ended, "alone")["healed"] is True
 

@@ -7,6 +7,7 @@ import subprocess
 
 import pytest
 
+from runner.reports.formatting import count
 from tests.system.conftest import wait_for
 from tests.system.external_devnet import ExternalDevnet
 
@@ -65,6 +66,6 @@ def test_watch_command_injects_no_fault_into_an_unhealthy_network_heals_on_sigte
         second = trial(file, *how, "--export", f"textfile:{page}", command="watch").process
         following = json.loads(second.stdout.readline())
         assert (following["verdict"], following["number"]) == ("held", 1)
-        until(second.stderr, f"{len(entries)} trials so far")
+        until(second.stderr, f"{count(len(entries), 'trial')} so far")
         until(second.stderr, "the network is healthy again")
         wait_for(lambda: 'seatrial_waiting{why="pause"} 1.0' in page.read_text(), 10, "the next trial")
