@@ -73,6 +73,7 @@ class _CommandRestart:
         self._exits_before_start = 0
         # Until this time, the supervisor's restart policy may restart the node itself.
         self._policy_deadline = now() + _POLICY_S
+        self._latest_policy_deadline = now() + _COMMAND_TIMEOUT_S
         self._start_command = QueuedCommand(
             argv=node.spec.back, wanted=self._is_pending, ended=self._on_command_ended, delegate=delegate
         )
@@ -103,6 +104,8 @@ class _CommandRestart:
         would kill the policy's instance.
         """
         node = self._node
+        if state.status == "running":  # a slow engine has yet to notice the exit, or is starting the node
+            self._policy_deadline = min(now() + _POLICY_S, self._latest_policy_deadline)
         is_active = state.status in ("running", "restarting")
         if is_active and now() < self._policy_deadline:
             return False

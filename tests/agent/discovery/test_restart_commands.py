@@ -1,8 +1,12 @@
-"""Host commands that stop and restart a node, when the stop command is slow."""
+"""Host commands that stop and restart a node, when its supervisor is slow."""
 
 from types import SimpleNamespace
 
+import pytest
+
+from faults.agent.discovery import restart_commands
 from faults.agent.discovery.restart_commands import finish_wait, run_restart_command, run_stop_command
+from faults.agent.discovery.supervisor_state import SupervisorState
 from faults.agent.event_loop import Loop
 from faults.agent.node_state import DOWN, RUNNING
 
@@ -38,3 +42,25 @@ def test_process_that_a_slow_stop_command_will_kill_does_not_count_as_restarted(
     assert (tmp_path / "log").read_text().split() == ["down", "back"]
     finish_wait(node, 8)
     assert (seen, problems) == ([(8, None)], [])
+
+
+@pytest.mark.parametrize(
+    ("polls", "runs_command"),
+    [
+        ({7: "running"}, False),
+        ({4: "running", 7: "restarting"}, False),
+        ({1: "restarting", 7: "restarting"}, True),
+        ({7: "running", 40: "running"}, True),
+        ({1: "exited"}, True),
+    ],
+)
+def test_a_slow_engine_is_left_to_apply_its_restart_policy(monkeypatch, polls, runs_command):
+    clock, queued = [0], []
+    monkeypatch.setattr(restart_commands, "now", lambda: clock[-1])
+    monkeypatch.setattr(restart_commands, "enqueue", lambda loop, node, command: queued.append(command))
+    node = SimpleNamespace(spec=SimpleNamespace(back=("back",)), exit_count=1, restart_offset=None)
+    restart = restart_commands._CommandRestart(None, node, None, None, delegate=None, overdue=None)
+    for t, status in polls.items():
+        clock.append(t)
+        restart._start_if_stopped(SupervisorState(status))
+    assert len(queued) == runs_command
