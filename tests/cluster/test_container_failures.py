@@ -37,6 +37,10 @@ SERVE = "trap 'exit 3' USR1; trap 'exit 0' USR2; trap 'exit 1' TERM; sleep 9999 
 FAIL_ONCE = "[ -f /state/$NAME ] || { : > /state/$NAME; echo broken; exit 3; }"
 
 
+def group(statefulset: str) -> Json:
+    return {"find": {"statefulset": statefulset}, "stop": {"clean_codes": [1]}}
+
+
 def container(name: str, script: str, **fields: Any) -> Json:
     """Return a container that fails once if the ConfigMap names it."""
     return {
@@ -268,9 +272,7 @@ def test_an_ambiguous_node_container_makes_the_run_inconclusive_and_suggests_fin
     objects = manifests("none")
     objects[1]["metadata"]["name"] = "peer"
     (project.folder / "all.yaml").write_text(yaml.safe_dump_all(objects[:2]))
-    project.edit(
-        NETWORK, deploy={"manifests": "all.yaml"}, nodes={"find": {"statefulset": "peer"}}, observe=None
-    )
+    project.edit(NETWORK, deploy={"manifests": "all.yaml"}, nodes=group("peer"), observe=None)
     timeline = [{"at": "1s", "restart": "nodes"}]
     limits = {"hit": "100%", "lose_quorum": True}
     project.edit(
@@ -285,7 +287,7 @@ def test_a_pod_that_never_starts_makes_the_run_inconclusive(project: Project) ->
     indexer["spec"]["template"]["spec"]["volumes"] = [{"name": "state", "secret": {"secretName": "absent"}}]
     seed["spec"]["template"]["spec"]["serviceAccountName"] = "absent"
     (project.folder / "all.yaml").write_text(yaml.safe_dump_all([settings, validator, indexer, seed]))
-    nodes = {"find": {"statefulset": "validator"}}
+    nodes = group("validator")
     project.edit(NETWORK, deploy={"manifests": "all.yaml"}, nodes=nodes, observe=None)
     project.edit("leader.yaml", timeline=[], expect=[{"always": "no_crash"}], workload=None)
     project.call(*RUN, code=3)

@@ -75,8 +75,9 @@ def require_program(program):
 def run(trial, name, program, *options):
     require_program(program)
     file = ROOT / "scenarios" / "known-bugs" / f"{name}.yaml"
-    live = trial(file, "--json", "--brief", "--allow-exec", *options)
-    ended = live.end(200)
+    needs_read_back = "is missing" in SYMPTOMS[name][1]  # --brief would end at a failed recovery
+    live = trial(file, "--json", "--allow-exec", *options, *([] if needs_read_back else ["--brief"]))
+    ended = live.end()
     shutil.rmtree(live.directory / "data", ignore_errors=True)  # etcd preallocates 128 MB per member
     return ended, "".join(log.read_text(errors="replace") for log in live.directory.glob("logs/*.log"))
 
