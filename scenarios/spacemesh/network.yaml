@@ -7,4 +7,6 @@ nodes:
   run: [python3, ./player.py, node, $recording, $name, '9094', $run/playing]
   ready: {port: 9094}
 setup: {run: [python3, ./player.py, begin, $run/playing, $layer, $from], after: start}
-waive: {check: connected, reason: the nodes replay recorded responses and have no connections}
+waive:
+  - {check: connected, reason: the nodes replay recorded responses and have no connections}
+  - {check: agree, fact: state, reason: the recording lists too few layers to show that old state hashes were replaced}

@@ -113,9 +113,15 @@ class Ledger:
         tip_fell = bool(old_tip and tip and tip[0] < old_tip[0])
         is_reorg = lowest_replaced is not None or tip_fell
         self._update_current_chain(t, node, points, tip, old_tip, reorganised=is_reorg)
-        if tip and is_reorg:
+        if tip and (is_reorg or self._skips_from_fork(old_tip, points)):
             self._record_reorg(node, tip_height=tip[0], lowest_replaced=lowest_replaced)
         return replaced or None
+
+    def _skips_from_fork(self, old_tip: Point | None, points: list[Point]) -> bool:
+        """Return whether a node's list has jumped past its disputed tip, which may hide a reorg."""
+        if not (self.unchained and old_tip and points):
+            return False
+        return len(self.reports.get(old_tip[0], ())) > 1 and min(points)[0] > old_tip[0] + 1
 
     def _record_reorg(self, node: str, *, tip_height: int, lowest_replaced: int | None) -> None:
         """Record a node's reorg in ``rewrites``, and forget the node's blocks above its new tip.

@@ -180,3 +180,8 @@ def test_agree_predicate_compares_hashes_below_the_tip_within_each_layer(differi
         hashes = {n: [f"{n[0]}{h}{n == differing and h == 3}" for h in range(tip + 1)] for n in run.names}
         run.sample({n: {"all": [{"n": h, "hash": d} for h, d in enumerate(hashes[n])]} for n in run.names})
     assert run.result({"agree": "state"}) == expected
+
+
+@pytest.mark.parametrize(("differing", "expected"), [({4, 7, 8}, "unknown"), ({4}, "violated")])
+def test_a_node_may_have_left_its_fork_in_heights_that_it_never_listed(differing, expected):
+    assert compared([*range(1, 9), 30, 31], state(lambda height, now: height in differing)) == expected
