@@ -5,6 +5,7 @@ import os
 import re
 import shutil
 import sys
+import tarfile
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
@@ -19,6 +20,8 @@ settings.register_profile("any machine", deadline=None)  # how long an example t
 settings.load_profile("any machine")
 gc.set_threshold(50_000)  # with the default, the collector takes a seventh of the tests' CPU time
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # each of thousands of subprocesses would compile its modules
+if hasattr(tarfile, "data_filter"):  # Debian 12's Python 3.11.2 has none
+    tarfile.TarFile.extraction_filter = staticmethod(tarfile.data_filter)
 
 LONG_FOLDERS = frozenset(
     ["agent", "browser", "chaos", "cluster", "conformance", "docker", "emulated", "networks", "system", "uml"]

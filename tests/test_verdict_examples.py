@@ -31,7 +31,7 @@ def example(verdict):
 def recordings(tmp_path_factory):
     folder = tmp_path_factory.mktemp("recordings")
     with tarfile.open(HERE / "verdict_examples.tar.xz") as archive:
-        archive.extractall(folder, filter="data")
+        archive.extractall(folder)
     return folder
 
 

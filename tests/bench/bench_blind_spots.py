@@ -43,7 +43,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as out:
         if sys.argv[1:] == ["--ethereum"]:
             with tarfile.open(ROOT / "tests/networks/ethereum_runs.tar.xz") as archive:
-                archive.extractall(out, filter="data")
+                archive.extractall(out)
             measure(Path(out, "halves"))  # its recording is shorter than the shipped deadline
             for name in ("full-restart", "third-offline"):
                 measure(Path(out, name), ROOT / f"scenarios/ethereum/{name}.yaml")

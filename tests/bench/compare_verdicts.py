@@ -57,7 +57,7 @@ def main() -> None:
         runs = Path(temporary)
         for archive in STORED:
             with tarfile.open(archive) as tar:
-                tar.extractall(runs / archive.parent.name, filter="data")
+                tar.extractall(runs / archive.parent.name)
         for seed in range(options.seeds):
             write_random(runs / f"random-{seed}", random.Random(seed))
         mine, others = (verdicts(source, runs) for source in (ROOT, options.other.resolve()))

@@ -38,7 +38,7 @@ def test_recorded_losses_equal_those_of_an_independent_ledger(
     """All five validators of avalanchego 1.13.5 lose power, with Pebble's 'sync' on or off."""
     monkeypatch.setattr("runner.judge.blind_spots.analysis.BUDGET", 0)
     with tarfile.open(Path(__file__).with_name("avalanche_runs.tar.xz")) as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extractall(tmp_path)
     scenario = SCENARIOS / "known-bugs" / "avalanche-power-loss.yaml"
     with pytest.raises(SystemExit):
         main(["judge", str(tmp_path / name), "--json", "--scenario", str(scenario)])

@@ -70,7 +70,7 @@ def assert_held_as_far_as_recorded(verdict):
 
 def judge_recording(name, scenario, folder, capsys, recordings="ethereum_runs.tar.xz"):
     with tarfile.open(Path(__file__).with_name(recordings)) as archive:
-        archive.extractall(folder, filter="data")
+        archive.extractall(folder)
     with pytest.raises(SystemExit) as ended:
         main(["judge", str(folder / name), "--json", *(["--scenario", str(scenario)] if scenario else [])])
     return ended.value.code, json.loads(capsys.readouterr().out)

@@ -51,7 +51,7 @@ def without_blind_spots(monkeypatch):
 @pytest.fixture
 def runs(tmp_path):
     with tarfile.open(Path(__file__).with_name("spacemesh_runs.tar.xz")) as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extractall(tmp_path)
     shutil.copytree(LIVE, tmp_path / "live")
     return tmp_path
 

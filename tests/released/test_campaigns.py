@@ -32,7 +32,7 @@ CAMPAIGNS = [
 
 def unpack(release, folder):
     with tarfile.open(HERE / release / "campaigns.tar.xz") as archive:
-        archive.extractall(folder, filter="data")
+        archive.extractall(folder)
     return folder / "campaigns"
 
 

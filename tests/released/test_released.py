@@ -34,7 +34,7 @@ def stored(tmp_path_factory):
     folder = tmp_path_factory.mktemp("released")
     for release in RELEASES:
         with tarfile.open(HERE / release / "runs.tar.xz") as archive:
-            archive.extractall(folder / release, filter="data")
+            archive.extractall(folder / release)
     return folder
 
 

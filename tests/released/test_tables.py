@@ -44,7 +44,7 @@ def test_tables_and_graph_of_a_run_from_an_older_release_match_its_journal(store
 
 def test_gates_and_sweeps_of_earlier_releases_open_as_tables(tmp_path):
     with tarfile.open(HERE / "655a1e8/campaigns.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="data")
+        archive.extractall(tmp_path)
     (folder,) = tmp_path.glob("campaigns/gate/*")
     gate, sweep = seatrial.open_gate(folder), seatrial.open_sweep(tmp_path / "campaigns/sweep")
     assert gate.decision == json.loads((folder / "gate.json").read_text())["answer"]

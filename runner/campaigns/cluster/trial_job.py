@@ -7,6 +7,7 @@ import copy
 import io
 import itertools
 import json
+import shutil
 import tarfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -141,9 +142,23 @@ def unpack(result: bytes, out: Path, run: str = "") -> tuple[int, str, Path | No
             archived_name = run_members[0].name.split("/")[1]  # NAME in "runs/NAME/…"
             directory = _create_unique_directory(out, run or archived_name)
             for member in run_members:
-                member.name = directory.name + member.name.removeprefix(f"runs/{archived_name}")
-            tar.extractall(out, run_members, filter="data")
+                _extract(tar, member, directory)
     return int(texts["code"]), texts["said"], directory
+
+
+def _extract(tar: tarfile.TarFile, member: tarfile.TarInfo, directory: Path) -> None:
+    """Write a file or folder, but no link. Debian 12's Python lacks the extraction filters of ``tarfile``."""
+    parts = Path(member.name).parts[2:]
+    if ".." in parts:
+        return
+    path = directory.joinpath(*parts)
+    if member.isdir():
+        path.mkdir(parents=True, exist_ok=True)
+    elif not member.issym() and (source := tar.extractfile(member)):
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.touch(member.mode & 0o755 | 0o600)
+        with path.open("wb") as file:
+            shutil.copyfileobj(source, file)
 
 
 def _create_unique_directory(out: Path, name: str) -> Path:

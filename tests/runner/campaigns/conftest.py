@@ -22,7 +22,7 @@ def stored_gate(tmp_path_factory):
     with tarfile.open(HERE / "87fb3c1" / "runs.tar.xz") as archive:
         names = {f"runs/{run.split('/')[1]}": run for run in (GOOD, BAD)}
         inside = [m for m in archive.getmembers() if m.name.rpartition("/")[0] in names]
-        archive.extractall(folder, inside, filter="data")
+        archive.extractall(folder, inside)
     (folder / "runs").rename(folder / "trials")
     definition = gate("good", "bad", held="1/2")
     runs = {"good": GOOD, "bad": BAD}

@@ -26,7 +26,7 @@ ARCHIVE = Path(released.__file__).parent / "87fb3c1" / "runs.tar.xz"
 def stored(tmp_path_factory):
     folder = tmp_path_factory.mktemp("released")
     with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(folder, filter="data")
+        archive.extractall(folder)
     return folder / "runs"
 
 

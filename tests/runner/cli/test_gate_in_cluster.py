@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import io
 import json
 import os
 import signal
 import subprocess
 import sys
+import tarfile
 import threading
 import time
 from dataclasses import replace
@@ -248,3 +250,16 @@ def test_in_cluster_trial_is_refused_at_once_if_its_image_would_lack_seatrial():
     with pytest.raises(SetupError, match="pass --image"):
         pod_pool.pod_settings(None, {"one": scenario}, context="", image="", parallel=1)
     assert trial_job.default_image({"agent": {"image": "mine"}}, PodOptions()) == "mine"
+
+
+def test_a_result_archive_writes_only_inside_its_run_folder(tmp_path):
+    packed, link = io.BytesIO(), tarfile.TarInfo("runs/r/link")
+    link.type, link.linkname = tarfile.SYMTYPE, str(tmp_path)
+    with tarfile.open(fileobj=packed, mode="w") as tar:
+        tar.addfile(link)
+        for name in ("code", "said", "runs/r/logs/a", "runs/r/../b", "runs/r/link/c"):
+            member = tarfile.TarInfo(name)
+            member.size = 1
+            tar.addfile(member, io.BytesIO(b"0"))
+    *_, folder = trial_job.unpack(packed.getvalue(), tmp_path / "out")
+    assert {one for one in tmp_path.rglob("*") if one.is_file()} == {folder / "logs/a", folder / "link/c"}

@@ -65,7 +65,7 @@ def test_judge_can_use_the_expectations_of_another_scenario(call, recorded, fold
 def held(folder):
     with tarfile.open(HERE / "7b6cc70a/runs.tar.xz") as archive:
         members = [one for one in archive if one.name.startswith("runs/devnet-first/")]
-        archive.extractall(folder, members, filter="data")
+        archive.extractall(folder, members)
     return folder / "runs/devnet-first"
 
 

@@ -34,7 +34,7 @@ def test_report_is_generated_for_runs_and_gates_of_older_releases(call, tmp_path
     release, name = RUNS[0]
     with tarfile.open(HERE / release / "runs.tar.xz") as archive:
         members = [m for m in archive.getmembers() if m.name.startswith(f"runs/{name}/")]
-        archive.extractall(tmp_path, members, filter="data")
+        archive.extractall(tmp_path, members)
     run = tmp_path / "runs" / name
     assert call("report", str(run)).output.strip() == str(run / "report.html")
     assert name in (run / "report.html").read_text()

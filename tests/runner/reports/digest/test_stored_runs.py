@@ -26,7 +26,7 @@ BUGS = sorted(
 def runs(tmp_path_factory):
     folder = tmp_path_factory.mktemp("runs")
     with tarfile.open(ARCHIVE) as archive:
-        archive.extractall(folder, filter="data")
+        archive.extractall(folder)
     return folder
 
 
