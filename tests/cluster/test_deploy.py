@@ -216,9 +216,9 @@ def test_helm_deployment_supports_late_start_upgrade_wipe_and_setup(project: Pro
     lines = {
         f.stem: re.findall(r"^(started.*|set up)$", f.read_text(), re.MULTILINE) for f in logs.glob("*.log")
     }
-    assert lines["late-1"][-2:] == lines["my-node-1"] == ["started v1 empty", "set up"]
-    assert "started v2 kept" in lines["my-node-0"]
-    assert lines["my-node-0"][-2:] == ["started v2 empty", "set up"]
+    fresh = ["started v1 empty", "set up"]  # a node may start once more after the final stop
+    assert (lines["late-1"][:4], lines["my-node-1"][:2]) == (2 * fresh, fresh)
+    assert lines["my-node-0"][:5] == [*fresh, "started v2 kept", "started v2 empty", "set up"]
     assert "a,b" in next(logs.glob("genesis-*.log")).read_text()
     assert len({one["sha256"] for one in project.events("programs")[0]["programs"]}) == 2
 

@@ -91,8 +91,8 @@ class DeployedPods(KubernetesDriver):
         for worker in self._in_order.values():
             worker.shutdown()
         for node in sorted(self._held):
-            with suppress(NetworkError):
-                self._apply_image(node, self._current_pod(node))
+            with suppress(NetworkError, OSError):
+                self._end_hold(node, self._current_pod(node))
         return leftovers
 
     def replace(self, node: str, image: str | None, *, wipe: bool) -> Replacement:
@@ -269,9 +269,15 @@ class DeployedPods(KubernetesDriver):
                 self.installation.namespace.save_logs(item, self.installation.logs / f"{node}.log")
                 self._cluster.renew(pod.name, self._namespace)
             else:
-                self._apply_image(node, item)
+                self._end_hold(node, item)
         except (NetworkError, OSError) as error:
             self._report_failure(node, "start", f"{node} could not be restarted: {error}")
+
+    def _end_hold(self, node: str, pod: Json) -> None:
+        """Save the stopped container's output first: the kubelet forgets it when the next one starts."""
+        file = self.installation.logs / f"{node}.log"
+        self.installation.namespace.save_logs(pod, file, only=self._containers[node])
+        self._apply_image(node, pod)
 
     # -- KubernetesDriver hooks
 

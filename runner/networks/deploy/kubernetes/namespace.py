@@ -131,10 +131,12 @@ class Namespace:
             if not warnings_only or event.get("type") == "Warning"
         ]
 
-    def save_logs(self, pod: Json, file: Path) -> None:
+    def save_logs(self, pod: Json, file: Path, *, only: str | None = None) -> None:
         """Append the output of a pod's current and previous containers to a file, once per container."""
         name, status = pod["metadata"]["name"], pod["status"]
         for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+            if only not in (None, container["name"]):
+                continue
             last_exit = container.get("lastState", {}).get("terminated", {})
             for is_previous, container_id in (
                 (True, last_exit.get("containerID")),
