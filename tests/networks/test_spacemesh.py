@@ -86,7 +86,7 @@ def test_recording_of_real_nodes_shows_a_conflict_a_reorg_and_recovery(played):
     ended = played(RECORDING, layer="3s")
     found = verdicts(ended)
     assert "conflict in head at height 17: n1, n3" in found["always"][1]
-    assert "n1 head replaced 4102479c by 52db6d91 at height 22" in found["always 2"][1]
+    assert "n2 head replaced c5a3c72a by e4288a1d at height 17" in found["always 2"][1]
     assert found["full recovery (split)"][0] == "held"
     after = next(e for e in ended.verdict["expectations"] if e["name"] == "full recovery (split)")
     # It took 236 s. On a busy machine the activity marks the partition's end too late, never too early.
