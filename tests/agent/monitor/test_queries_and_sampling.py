@@ -11,7 +11,7 @@ import pytest
 
 from faults.agent.excerpt import excerpt
 from faults.agent.monitor.logs.tail import UNENDED_S
-from faults.agent.monitor.queries.http_client import STUCK_S
+from faults.agent.monitor.queries.http_client import IDLE_S, STUCK_S
 from tests.builders.monitor_lab import Lab, address, possible
 
 pytestmark = [
@@ -132,6 +132,13 @@ def test_a_request_with_the_once_flag_is_not_retried_after_a_connection_reset(la
     before = int(fetch(monitor, "n0", "/count")["body"])
     assert fetch(monitor, "n0", "/drop", once=True)["why"] == "reset"
     assert int(fetch(monitor, "n0", "/count")["body"]) == before + 2
+
+
+def test_an_unused_connection_is_closed(lab, monitor):
+    start(lab, monitor, 0)
+    first = fetch(monitor, "n0", "/who")["body"]
+    time.sleep(IDLE_S + 1)
+    assert fetch(monitor, "n0", "/who")["body"] != first
 
 
 def test_connection_is_reused_and_reopened_after_the_node_closes_it(lab, monitor):

@@ -21,6 +21,8 @@ from faults.agent.reply import Refused
 
 STUCK_S = 5.0
 """The age at which an abandoned request's connection is closed. Until then, a repeat is queued."""
+IDLE_S = 2.5
+"""How long an unused connection stays open. Servers such as bitcoind's cannot stop until it is closed."""
 _MAX_CONNECTIONS = 32  # per endpoint
 
 
@@ -35,6 +37,7 @@ class Connection:
         self.sock: socket.socket | None = None
         self._connected = False
         self._used = False  # whether it has delivered a response
+        self._responded_at = 0.0
         self.current: Exchange | None = None  # the request in flight
         self.next: Exchange | None = None  # a request that is queued behind ``current``
         self._unsent = b""
@@ -172,12 +175,25 @@ class Connection:
         """Deliver the response, close the connection unless ``keep_alive``, and submit the queued request."""
         exchange, queued = self.current, self.next
         assert exchange is not None
+        self._responded_at = monotonic()
+        if keep_alive and not self._used:
+            self._close_when_idle()
         self._used, self.current, self.next = True, None, None
         if not keep_alive:
             self.close()
         exchange.settle(result)
         if queued is not None:
             self._http_client.submit(queued)
+
+    def _close_when_idle(self) -> None:
+        if self.sock is None:
+            return
+        now = monotonic()
+        due = (now if self.current else self._responded_at) + IDLE_S
+        if due <= now:
+            self.close()
+        else:
+            self._http_client.loop.at(due, self._close_when_idle)
 
     def _has_response(self) -> bool:
         return self._response.has_data
