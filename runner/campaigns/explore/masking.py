@@ -64,7 +64,7 @@ def _is_futile(occurrence: PlannedOccurrence, predicted: Sequence[PlannedPhase])
     if claims & {"paused", "restarted"} and Status.DOWN in statuses(occurrence.start_s):
         return True
     before = statuses(nextafter(occurrence.start_s, -inf))
-    return (claims, before) in (({"down"}, {Status.DOWN}), ({"paused"}, {Status.PAUSED}))
+    return (set(claims), before) in (({"down"}, {Status.DOWN}), ({"paused"}, {Status.PAUSED}))
 
 
 def _observable_s(
