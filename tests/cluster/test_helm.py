@@ -207,7 +207,8 @@ def test_job_from_a_manifest_is_judged_by_its_exit_code_even_if_kubernetes_delet
     metadata = {"name": "genesis", "annotations": {"helm.sh/hook": "pre-install"}}
     template = {"spec": pod(f"exit {code}", restartPolicy="Never")}
     spec = {"backoffLimit": 0, "ttlSecondsAfterFinished": 0, "template": template}
-    node = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "peer"}, "spec": pod("sleep 3600")}
+    idle = pod("trap 'exit 0' TERM; sleep 3600 & wait")
+    node = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "peer"}, "spec": idle}
     items = [{**job, "metadata": metadata, "spec": spec}, node]
     (chart.folder / "all.json").write_text(json.dumps({"items": items}))
     chart.edit(NETWORK, deploy={"manifests": "all.json"}, nodes={"find": {"pod": "peer"}})
