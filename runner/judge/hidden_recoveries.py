@@ -29,7 +29,11 @@ class HiddenRecoveries:
                 self._failing_since.pop(node, None)
                 self._stopped_at.pop(node, None)
                 if node in self._absent_since:
-                    self._absences.append((node, self._absent_since.pop(node), view.now.t))
+                    since = self._absent_since.pop(node)
+                    was_paused = view.process(node).started < since  # which does not count towards a deadline
+                    self._absences.append(
+                        (node, since, min(view.now.t, view.deadline if was_paused else inf))
+                    )
             elif answer is Answer.VIOLATED:
                 self._failing_since[node] = min(view.now.t, self._failing_since.get(node, inf))
         for node, since in self._failing_since.items():
