@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from math import inf
 
@@ -16,7 +16,7 @@ class HiddenRecoveries:
 
     _stopped_at: dict[str, float] = field(default_factory=dict)
     _failing_since: dict[str, float] = field(default_factory=dict)
-    _complied: set[str] = field(default_factory=set)
+    _first_complied: dict[str, float] = field(default_factory=dict)
     _absences: list[tuple[str, float, float]] = field(default_factory=list)
     """From each stop of a failing node until it was seen to comply."""
     _absent_since: dict[str, float] = field(default_factory=dict)
@@ -25,15 +25,11 @@ class HiddenRecoveries:
         """Take the condition's next result. From ``excused_from`` on, a fault may explain a failure."""
         for node, (answer, _) in finding.nodes.items():
             if answer is Answer.HELD:
-                self._complied.add(node)
+                self._first_complied.setdefault(node, view.now.t)
                 self._failing_since.pop(node, None)
                 self._stopped_at.pop(node, None)
                 if node in self._absent_since:
-                    since = self._absent_since.pop(node)
-                    was_paused = view.process(node).started < since  # which does not count towards a deadline
-                    self._absences.append(
-                        (node, since, min(view.now.t, view.deadline if was_paused else inf))
-                    )
+                    self._absences.append((node, self._absent_since.pop(node), view.now.t))
             elif answer is Answer.VIOLATED:
                 self._failing_since[node] = min(view.now.t, self._failing_since.get(node, inf))
         for node, since in self._failing_since.items():
@@ -46,15 +42,18 @@ class HiddenRecoveries:
                 self._failing_since[node] = inf
 
     def require(self, stopped: Iterable[str]) -> None:
-        """Add those of the stopped nodes that never complied."""
-        for node in set(stopped) - self._complied:
-            self._stopped_at.setdefault(node, -inf)
+        """Count these stopped nodes as failing until they first complied."""
+        for node in stopped:
+            if node in self._first_complied:
+                self._absences.append((node, -inf, self._first_complied[node]))
+            else:
+                self._stopped_at.setdefault(node, -inf)
 
     def shown_at(self, t: float) -> float:
         """Return when a pass from ``t`` on first included the failing nodes that were stopped then."""
         return max((end for _, start, end in self._absences if start <= t < end), default=t)
 
-    def stopped_by(self, t: float, deadline: float) -> list[str]:
+    def stopped_by(self, t: float, deadline_of: Callable[[str], float]) -> list[str]:
         """Return the nodes that had been stopped by ``t``, and were not seen to comply in time."""
-        late = {node for node, start, end in self._absences if start <= t and end > deadline}
+        late = {node for node, start, end in self._absences if start <= t and end > deadline_of(node)}
         return sorted(late.union(node for node, stopped_at in self._stopped_at.items() if stopped_at <= t))

@@ -26,6 +26,8 @@ class _Open:
 class PausedLeaks:
     """Follows one condition of a recovery window."""
 
+    deadlines: dict[str, float] = field(default_factory=dict)
+    """The postponed deadline of each node that was paused above its limit."""
     _open: dict[str, _Open] = field(default_factory=dict)
     _unsettled: Excess | None = None
     """An excess that was a failure, or past its deadline, when its process was killed."""
@@ -48,6 +50,7 @@ class PausedLeaks:
                 del self._open[node]
             elif not view.is_running(node):
                 own.overdue = now + max(resolution_s(view.sample_s), view.deadline - own.last_seen)
+                self.deadlines[node] = own.overdue
             elif state.answers and node not in above and answer is not Answer.UNKNOWN:
                 del self._open[node]
         paused = {node: own for node, own in self._open.items() if own.overdue is not None}

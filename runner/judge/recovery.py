@@ -144,8 +144,9 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     recoveries: dict[object, Recovery] = {}  # many nodes have the same results
     verdicts = {}
     for node, results in nodes:
-        if (key := (results.hold_extension_s, *results.periods())) not in recoveries:
-            recoveries[key] = _node_recovery(window, results, allows_gaps=allows_gaps)
+        deadline = window.deadline_of(window.joint_track, node)
+        if (key := (deadline, results.hold_extension_s, *results.periods())) not in recoveries:
+            recoveries[key] = _node_recovery(window.frame, results, deadline, allows_gaps=allows_gaps)
         verdicts[node] = _recovery_verdict(window, node, recoveries[key], result)
     return verdicts
 
@@ -191,11 +192,9 @@ def _recovery_verdict(window: Window, node: str, recovery: Recovery, result: Res
     return NodeVerdict("unknown", results.last.get(Answer.UNKNOWN, results.reason))
 
 
-def _node_recovery(window: Window, results: NodeResults, *, allows_gaps: bool) -> Recovery:
+def _node_recovery(frame: Frame, results: NodeResults, deadline: float, *, allows_gaps: bool) -> Recovery:
     # The time by which an average was backdated does not count towards the hold.
-    frame = window.frame
-    if results.hold_extension_s:
-        frame = replace(frame, hold_s=frame.hold_s + results.hold_extension_s)
+    frame = replace(frame, deadline=deadline, hold_s=frame.hold_s + results.hold_extension_s)
     signal, periods = Signal(frame.sample_s, frame.least_hold_s), results.periods()
     for start, end, answer in periods:
         signal.feed(start, _RESULTS[answer])

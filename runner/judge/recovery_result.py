@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from itertools import takewhile
 from math import inf
 
@@ -58,7 +59,7 @@ def _unproved(window: Window, track: Track, recovery: Recovery) -> Resolution | 
         if t > frame.deadline and exceeds_resolution(min(end, frame.excused_from) - start, frame.sample_s):
             text = f"no request was served in time for {end - start:.1f} s, from {_when(frame, start)}"
             return unknown(f"{text}, but too few were sent to decide", "increase the workload's 'rate'")
-    if nodes := track.hidden.stopped_by(recovery.start or 0.0, frame.deadline):
+    if nodes := track.hidden.stopped_by(recovery.start or 0.0, partial(window.deadline_of, track)):
         text = f"a later fault stopped {names(nodes)} before recovery was seen there"
         return unknown(text, "start that fault later, shorten 'within', or exclude its targets with 'but'")
     return None
@@ -72,7 +73,9 @@ def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
     first_checks = {results.periods()[0][0] for results in window.nodes.values()}
     early_passes = (one.t for one in track.sample_results[:2] if one.answer is Answer.HELD)
     start = max([start, *first_checks.intersection(early_passes)])
-    start = track.hidden.shown_at(start)
+    if (shown := track.hidden.shown_at(start)) > max(start, window.frame.deadline):
+        timing.append("the deadline was postponed for a paused node")
+    start = shown
     if track.is_irreversible:  # the poll that it waited for shows that nothing had happened meanwhile
         earlier = (one for one in reversed(track.sample_results) if one.t < start)
         start = min((one.t for one in takewhile(lambda one: one.finding.early, earlier)), default=start)

@@ -386,6 +386,11 @@ class Window:
             if self.last_snapshot is not None or track.first_violated is not None:
                 self._record_nodes(view.now.t, track.evaluate(view))
 
+    def deadline_of(self, track: Track, node: str) -> float:
+        """Return a node's deadline for a condition, which a pause postpones for a leak."""
+        tracks = self.member_tracks if track is self.joint_track else [track]
+        return max(self.frame.deadline, *(one.leaks.deadlines.get(node, -inf) for one in tracks))
+
     def check_run_end(self, view: View) -> None:
         """Check that the safety claims have seen each node since the last fault."""
         self.unchecked = unchecked(self.expectation.that, view)

@@ -1,7 +1,8 @@
 """A fixed subset of the runs in continuous time."""
 
 from dataclasses import replace
-from math import inf
+from math import ceil, inf
+from random import Random
 
 import pytest
 
@@ -111,6 +112,16 @@ def test_a_better_verdict_of_a_larger_leak_is_reported():
 
 def test_random_runs_give_no_wrong_result():
     assert [one for one in edge_seeds(range(60)).failures if one.broken != INDECISIVE] == []
+
+
+@pytest.mark.parametrize("seed", range(24))
+def test_a_pause_does_not_hide_a_missed_deadline(seed):
+    rng = Random(seed)
+    script = replace(BASE, topic=("flag", "silence", "isolation", "lag")[seed % 4], step="link", within_s=6)
+    start = ceil(script.ended) + rng.choice((1, 2, 4))
+    later = Fault("later", "pause", "n2", start, start + rng.choice((1, 2, 4)))
+    script = replace(script, node="n2", at=2.0, lasts_s=rng.uniform(12, 19), later=later)
+    assert not list(broken_properties(simulate(script)))
 
 
 FOUND = {

@@ -100,6 +100,37 @@ def test_a_failing_node_that_stays_down_past_the_deadline_has_not_recovered_by_i
     assert result(journal, "ok").verdict == "unknown"
 
 
+def paused(fails_until, resumed):
+    """Return a run in which n1 fails from 9 s on, and is paused at 13 s, with 5 s left until its deadline."""
+    amount = high((9, fails_until))
+    world = World(
+        NODES,
+        lambda t, node: {"ok": node != "n1" or amount(t) < 20},
+        resources=lambda t, node: [2**20, amount(t) if node == "n1" else 10, 10],
+    )
+    journal = Journal(world, 60).split(8, 10, SIDES)
+    journal.step("later", "pause", 13, resumed, targets=["n1"], claims=("paused",))
+    return journal.model(13, {"status": {"n1": {"is": "paused"}}}).model(resumed, {})
+
+
+@pytest.mark.parametrize(("until", "resumed"), [(20, 16), (24, 16), (15, 20), (28, 20)])
+def test_a_paused_node_that_complies_after_the_deadline_has_not_recovered_by_it(until, resumed):
+    assert result(paused(until, resumed), "ok").verdict == "unknown"
+
+
+@pytest.mark.parametrize("conditions", [BOUNDS[:1], [BOUNDS[0], "threads < 20"]])
+@pytest.mark.parametrize(("until", "resumed"), [(17, 16), (19.8, 16), (20.2, 20), (28, 25)])
+def test_a_pause_postpones_the_deadline_of_a_leak_but_not_its_clock(until, resumed, conditions):
+    found = result(paused(until, resumed), *conditions)
+    assert found.verdict == found.nodes["n1"].verdict == "held"
+    assert found.recovery_s == found.nodes["n1"].recovery_s == pytest.approx(until - 10, abs=0.5)
+
+
+@pytest.mark.parametrize(("until", "resumed"), [(21.8, 16), (25.8, 20)])
+def test_a_leak_that_outlasts_its_postponed_deadline_does_not_hold(until, resumed):
+    assert result(paused(until, resumed), BOUNDS[0]).verdict != "held"
+
+
 @pytest.mark.parametrize(("within", "verdict"), [("2s", "unknown"), ("8s", "held")])
 def test_a_kill_does_not_settle_an_overdue_excess(within, verdict):
     journal = run(high((1.2, 2.4), (3.2, 4.4), (10, 14.5))).kill(14, 15, NODES, "later")

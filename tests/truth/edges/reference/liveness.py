@@ -38,9 +38,9 @@ def holds_throughout(script: Script, phase: str) -> bool | None:
 def recovers(script: Script, *, is_last: bool = True) -> bool | None:
     if _is_unnoticeable(script) or script.until + _settle_s(script) < script.deadline:
         return True
-    if _may_be_excused(script) or not is_last:
-        return None
     noticed = script.at + _notice_s(script) + blur_s(script)
+    if not is_last or (_may_be_excused(script) and not _outlasts_later_pause(script, noticed)):
+        return None
     is_long = min(script.until, script.over) > noticed + RESOLUTION_S + blur_s(script)
     is_late = script.until > script.deadline + blur_s(script)
     return False if (is_long or script.until > script.over) and is_late and noticed < script.closes else None
@@ -100,6 +100,16 @@ def _is_unnoticeable(script: Script) -> bool:
 
 def _may_be_excused(script: Script) -> bool:
     return has_left(script) or script.spells is not None or (script.is_disturbed and script.lasts_s < inf)
+
+
+def _outlasts_later_pause(script: Script, noticed: float) -> bool:
+    """Return whether a node failed before a pause, and missed the deadline even without that time."""
+    later = script.later
+    if not later or later.kind != "pause" or script.stall != NEVER or script.spells or has_left(script):
+        return False
+    paused_s = later.end - later.start
+    is_late = script.until > max(script.deadline + paused_s, later.end + RESOLUTION_S) + blur_s(script)
+    return is_late and script.at < script.ended and noticed < later.start
 
 
 def _exemption(script: Script) -> tuple[float, float]:
