@@ -96,11 +96,12 @@ class ValueChanges:
 
     def _in_stop(self, process: Process) -> Iterator[ValueChange]:
         """Yield the changes that a predecessor made while it stopped, unless it followed others."""
-        if self._moves_by_itself():
-            return
         signalled = self._view.last_before(self._node, self._claimed.start)
-        for (_, old), (date, new) in pairwise(self._memory.values(self._fact, self._node, signalled)):
-            if old != new and date <= process.predecessor_until:
+        reports, moves = self._memory.values(self._fact, self._node, signalled), self._moves_by_itself()
+        last_reported = {value: date for date, value in reports}
+        for (_, old), (date, new) in pairwise(reports):
+            is_undone = last_reported[old] > date
+            if old != new and date <= process.predecessor_until and (is_undone or not moves):
                 yield from self._across(process, date)
 
     def _across(self, process: Process, until: float) -> Iterator[ValueChange]:

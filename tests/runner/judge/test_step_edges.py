@@ -115,3 +115,11 @@ def test_a_shared_change_in_a_stop_does_not_hide_the_next_one(second, verdict):
 
 def test_a_counter_may_keep_rising_during_a_stop_before_the_window():
     assert rolled(lambda t, node: min(129, int(10 * t) + int(node[1])), 10, 20, stop_s=3) == "held"
+
+
+@pytest.mark.parametrize(("in_stop", "verdict"), [("b", "held"), ("own", "violated")])
+def test_a_change_before_the_faults_does_not_hide_one_that_a_stop_undoes(in_stop, verdict):
+    def value(t, node):
+        return "a" if t < 6 else in_stop if node == "n1" and 11.2 < t < 13 else "b"
+
+    assert rolled(value, 10, 20, stop_s=3) == verdict
