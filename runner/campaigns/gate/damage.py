@@ -65,11 +65,11 @@ def no_damage(results: Sequence[Result]) -> Rule:
     return rule
 
 
-def liveness(results: Iterable[Result]) -> Rule:
-    """Report the series that held although the network did no work, or ceased to under a fault."""
-    held = [result for result in results if result.held]
-    idle = [result for result in held if result.is_idle]
-    halted = [result for result in held if any(one.cause == "impaired" for one in result.not_checked)]
+def liveness(results: Sequence[Result]) -> Rule:
+    """Report the series that held although the network did no work, or in which it ceased under a fault."""
+    idle = [result for result in results if result.held and result.is_idle]
+    observed = (result for result in results if not result.starved)
+    halted = [result for result in observed if any(one.cause == "impaired" for one in result.not_checked)]
     rule = Rule(LIVENESS)
     for trials, text in ((idle, _IDLE), (halted, _HALTED)):
         if series := list(dict.fromkeys(result.trial.series for result in trials)):

@@ -1,6 +1,7 @@
 """A gate in format 2 refuses damage, and the standard gate adapts to its network."""
 
 import json
+from fractions import Fraction
 from pathlib import Path
 
 import pytest
@@ -39,6 +40,15 @@ def test_a_network_that_did_no_work_is_not_launched():
 def test_a_network_that_halted_under_slow_links_is_not_launched(cause, answer):
     trials = results("s", "+", not_checked=(NotChecked("available", "no new block", cause),))
     assert decide(gate("s", format=2), trials).answer == answer
+
+
+@pytest.mark.parametrize("outcome", "-?")
+def test_no_allowance_excuses_a_halt_under_slow_links(outcome):
+    lenient = gate(("s", 2), held="1/2", inconclusive=Fraction(1), format=2)
+    others = results("s", "+" if outcome == "-" else "++", first=2)
+    halt = (NotChecked("available", "no new block", "impaired"),)
+    assert decide(lenient, results("s", outcome) + others).answer == "launch"
+    assert decide(lenient, results("s", outcome, not_checked=halt) + others).answer == "cannot tell"
 
 
 def test_each_declared_version_is_tried_and_the_leader_is_paused(tmp_path):
