@@ -87,6 +87,8 @@ class Search(Rechecker):
     """The time spent on new schedules."""
     _reruns: list[Schedule] = field(default_factory=list)
     """The beginnings of trials, whose writes have still to be read back."""
+    _impossible_reruns: list[PendingRerun] = field(default_factory=list)
+    """Those of earlier searches with other faults, which stay pending."""
     _derived: Derived | None = None
     """What the first steady state showed, to which the schedules are adapted in format 2."""
 
@@ -99,8 +101,12 @@ class Search(Rechecker):
         if earlier.derived and self.scenario.format > 1:
             self._adopt(earlier.derived)
         self._reruns = [one.schedule for one in earlier.reruns if can_rerun(one, self.space)]
-        if len(self._reruns) < len(earlier.reruns):
-            self.unresolved.append("the faults have changed, so a possible loss of writes was not rerun")
+        self._impossible_reruns = [one for one in earlier.reruns if not can_rerun(one, self.space)]
+        if self._impossible_reruns:
+            self.unresolved.append(
+                "the faults have changed, so a possible loss of writes was not rerun; "
+                "restore the faults, or choose another --out"
+            )
 
     def _record(self, trial: Trial, *, is_new: bool) -> None:
         if self.scenario.format > 1 and self._derived is None:
@@ -408,7 +414,7 @@ class Search(Rechecker):
         data = {"schema": 0, "seed": self.seed, "scenario": self.scenario.name, **self.to_json()}
         data["derived"] = self._derived and asdict(self._derived)
         reruns = [PendingRerun(schedule, self.space.timeline(schedule)) for schedule in self._reruns]
-        data |= stored_work([case.finding for case in self._cases], reruns)
+        data |= stored_work([case.finding for case in self._cases], reruns + self._impossible_reruns)
         RunDirectory(self.folder).write(self.folder / FILE, json.dumps(data, indent=2) + "\n")
 
     # -- simulation

@@ -159,6 +159,19 @@ def test_an_unfinished_finding_is_not_archived_with_the_rate_of_a_fixed_program(
     assert (written[-1].file.name, written[-1].confirmation_runs) == ("earlier-1.yaml", 0)
 
 
+def test_a_read_back_stays_pending_while_the_faults_differ(tmp_path):
+    first, *others, last = (searching(tmp_path, lambda used: ["no_conflict"]) for _ in range(4))
+    first._reruns = [steps(1)]
+    first.run(most=None, within_s=0)
+    for search in others:
+        search.space = replace(search.space, templates=search.space.templates[:1])
+        search.continue_from(read_earlier(tmp_path, search.scenario.name))
+        assert search.run(most=0, within_s=None) is None
+        assert search.evidence_gap() in search.unresolved
+    last.continue_from(read_earlier(tmp_path, last.scenario.name))
+    assert kinds(last.run(most=0, within_s=None).timeline) == {"pause"}
+
+
 def test_the_stored_trial_of_another_finding_is_no_rerun(tmp_path):
     search = continued(tmp_path, lambda used: ["no_conflict", "up"], lambda used: [])
     search._cases[0].finding = replace(search._cases[0].finding, is_cut_short=True)
