@@ -276,8 +276,10 @@ class DeployedPods(KubernetesDriver):
     def _end_hold(self, node: str, pod: Json) -> None:
         """Save the stopped container's output first: the kubelet forgets it when the next one starts."""
         file = self.installation.logs / f"{node}.log"
-        self.installation.namespace.save_logs(pod, file, only=self._containers[node])
-        self._apply_image(node, pod)
+        try:
+            self.installation.namespace.save_logs(pod, file, only=self._containers[node])
+        finally:
+            self._apply_image(node, pod)
 
     # -- KubernetesDriver hooks
 
