@@ -8,7 +8,7 @@ from math import inf, nextafter
 from faults.conditions.syscalls import SyscallRules
 from faults.model import LinkCondition, Status
 from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S
-from runner.plan.changes import phases
+from runner.plan.changes import model_at, phases
 from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
 
 LINK_PROBES_S = 1.0
@@ -47,18 +47,18 @@ def masked_step(plan: Plan, may_share_target: MayShareTarget) -> str:
             required_s = SYSCALL_S if needs_writes else SAMPLE_S
             if observable_s < required_s:
                 return occurrence.step
-    return futile_step(plan, predicted)
+    return futile_step(plan)
 
 
-def futile_step(plan: Plan, predicted: Sequence[PlannedPhase]) -> str:
+def futile_step(plan: Plan) -> str:
     """Return the name of a step that has no running process to stop, or "" if there is none."""
-    return next((one.step for one in plan.occurrences if _is_futile(one, predicted)), "")
+    return next((one.step for one in plan.occurrences if _is_futile(plan, one)), "")
 
 
-def _is_futile(occurrence: PlannedOccurrence, predicted: Sequence[PlannedPhase]) -> bool:
+def _is_futile(plan: Plan, occurrence: PlannedOccurrence) -> bool:
     def statuses(at_s: float) -> set[Status]:
-        latest = [phase for phase in predicted if phase.start_s <= at_s][-1:]
-        return {phase.model.status_of(node).status for phase in latest for node in occurrence.chosen.targets}
+        model = model_at(plan, at_s)
+        return {model.status_of(node).status for node in occurrence.chosen.targets}
 
     claims = occurrence.fault.claims()
     if claims & {"paused", "restarted"} and Status.DOWN in statuses(occurrence.start_s):

@@ -372,7 +372,7 @@ class ScheduleQueue:
         if that is certain.
         """
         if not self._space.defaults:
-            return futile_step(plan, phases(plan))
+            return futile_step(plan)
         steps = {self._space.name(step): step for step in schedule}
         return masked_step(plan, lambda name, other: steps[name].may_share_target(steps[other]))
 

@@ -36,7 +36,6 @@ class Connection:
         self._http_client, self.place = fetcher, place
         self.sock: socket.socket | None = None
         self._connected = False
-        self._used = False  # whether it has delivered a response
         self._responded_at = 0.0
         self.current: Exchange | None = None  # the request in flight
         self.next: Exchange | None = None  # a request that is queued behind ``current``
@@ -175,10 +174,9 @@ class Connection:
         """Deliver the response, close the connection unless ``keep_alive``, and submit the queued request."""
         exchange, queued = self.current, self.next
         assert exchange is not None
-        self._responded_at = monotonic()
-        if keep_alive and not self._used:
+        if keep_alive and not self._responded_at:
             self._close_when_idle()
-        self._used, self.current, self.next = True, None, None
+        self._responded_at, self.current, self.next = monotonic(), None, None
         if not keep_alive:
             self.close()
         exchange.settle(result)
@@ -203,7 +201,7 @@ class Connection:
 
         It is retried if the connection was reused and no response had begun: the node may have restarted.
         """
-        if self._used and not self._has_response() and self.current is not None:
+        if self._responded_at and not self._has_response() and self.current is not None:
             exchange, self.current = self.current, None
             queued, self.next = self.next, None
             self.close()
