@@ -49,6 +49,7 @@ GOOD: dict[str, dict[str, Any]] = {
     },
     "start": {"nodes": ["a"]},
     "stop": {"nodes": ["b"], "signal": "term", "within": 0.1},
+    "resume_stop": {"node": "b", "pid": 0},
     "members": {"nodes": ["a"]},
     "programs": {"nodes": ["a"]},
     "watched": {},
