@@ -8,6 +8,7 @@ import pytest
 
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
+from runner.campaigns.trial_order import remaining_trials
 from runner.records.blind_spots import Incident
 from runner.records.standard_checks import NotChecked
 from runner.scenario import load
@@ -30,6 +31,13 @@ def network_file(folder, nodes, **keys):
 def test_no_allowance_excuses_damage(mark, format, answer):
     trials = [*results("s", mark, damage=CONFLICT), *results("s", "++", first=2)]
     assert decide(gate(("s", 2), held="1/2", inconclusive=1, format=format), trials).answer == answer
+
+
+@pytest.mark.parametrize(("format", "answer", "remaining"), [(1, "launch", 0), (2, "cannot tell", 2)])
+def test_the_trials_that_may_fail_are_still_run_to_look_for_damage(format, answer, remaining):
+    lenient, trials = gate(("s", 4), held="1/2", format=format), results("s", "++")
+    decision = decide(lenient, trials)
+    assert (decision.answer, len(remaining_trials(lenient, decision.tallies, trials))) == (answer, remaining)
 
 
 def test_a_network_that_did_no_work_is_not_launched():
