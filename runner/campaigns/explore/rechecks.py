@@ -27,7 +27,10 @@ class Rechecker(Investigator):
         if finding.limit and is_relaxed(finding.limit, self.scenario):
             return RESOLVED
         if not can_rerun(finding, self.space):
+            self.note(f"the faults have changed, so an earlier finding cannot be rerun: {finding.reason}")
             return UNCHECKED
+        if self._is_in_time():
+            self.note(f"rerunning an earlier finding: {finding.reason}")
         if finding.is_unfinished and not self._is_beyond_model(finding) and self._is_in_time():
             stored = self._stored_trial(finding.schedule, finding.run)
             if stored and self._shown(stored, finding.symptom):
@@ -89,8 +92,6 @@ class Rechecker(Investigator):
     def _recheck_earlier(self) -> None:
         """Rerun the earlier findings, unfinished ones first, and archive those that no longer stand."""
         for case in sorted(self._cases, key=lambda c: (not c.finding.is_unfinished, c.finding.order())):
-            if self._is_in_time():
-                self.note(f"rerunning an earlier finding: {case.finding.reason}")
             if prefix := self._recheck(case):
                 self._cases.remove(case)
                 archived = replace(case.finding, file=unused_file(self.folder, prefix))
