@@ -22,13 +22,13 @@ ROOT = Path(__file__).resolve().parents[2]
 TARGET_S, TARGET_FRACTION = 3.0, 0.05
 
 
-def measure(run: Path, file: Path | None = None) -> None:
-    """Print the figures of one held run, judged by its own scenario or by ``file``."""
-    scenario, journal = load(file or run / "scenario.yaml").scenario, Reader(run / "journal.jsonl")
+def measure(run: Path) -> None:
+    """Print the figures of one held run."""
+    scenario, journal = load(run / "scenario.yaml").scenario, Reader(run / "journal.jsonl")
     began = time.process_time()
     verdict = judge(scenario, journal)
     judged = time.process_time()
-    if with_blind_spots(verdict, scenario, journal).blind_spot_analysis != "complete":
+    if with_blind_spots(verdict, scenario, journal, requested=True).blind_spot_analysis != "complete":
         sys.exit(f"{run} is {verdict.verdict}, and was not analysed")
     analysis_s, trial_s = time.process_time() - judged, max(event["t"] for event in journal)
     status = "ok" if analysis_s <= max(TARGET_S, TARGET_FRACTION * trial_s) else "SLOW"
@@ -44,9 +44,8 @@ def main() -> None:
         if sys.argv[1:] == ["--ethereum"]:
             with tarfile.open(ROOT / "tests/networks/ethereum_runs.tar.xz") as archive:
                 archive.extractall(out)
-            measure(Path(out, "halves"))  # its recording is shorter than the shipped deadline
-            for name in ("full-restart", "third-offline"):
-                measure(Path(out, name), ROOT / f"scenarios/ethereum/{name}.yaml")
+            for name in ("halves", "full-restart", "third-offline"):
+                measure(Path(out, name))
         elif sys.argv[1:]:
             measure(Path(sys.argv[1]))
         else:
