@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import shutil
 import threading
 import time
@@ -18,6 +19,9 @@ from typing import Any
 
 from faults.agent.processes import executables
 from runner.networks.agents.link import LinkError, OnEvent
+
+_TOOL = re.compile(r"^(/usr)?/bin/|/\.?(\w+env|asdf)/(shims|libexec|plugins)/")
+"""A system tool, or a script through which a version manager such as pyenv starts an interpreter."""
 
 
 @dataclass(frozen=True)
@@ -83,7 +87,7 @@ def behind_wrappers(named: Sequence[NodeProgram], running: Iterable[NodeProgram]
     """Yield the running programs that the commands do not name, except a wrapper's passing system tools."""
     known = {(program.group, os.path.realpath(program.file)) for program in named}
     for program in running:
-        is_tool = program.child and program.name.startswith(("/usr/bin/", "/bin/"))
+        is_tool = program.child and _TOOL.search(program.name)
         if not is_tool and (program.group, os.path.realpath(program.name)) not in known:
             yield replace(program, child=True)
 
