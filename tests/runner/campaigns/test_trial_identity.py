@@ -8,7 +8,6 @@ import pytest
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.trial_identity import Identity, Program, changes_since, conflicts, differences, of_run
 from runner.engine.input_hashes import InputHashes
-from runner.networks.fingerprints import NodeProgram, behind_wrappers
 from runner.records.run_directory import RunDirectory
 from runner.scenario import load
 from runner.scenario.command_files import CommandFiles
@@ -121,20 +120,6 @@ def test_programs_are_compared_by_content():
     assert differences(old, running(("node:1", "a"), ("node:2", "b")))
     assert conflicts(old, running(("node:2", "b"))) == ["node program (node:1 a → node:2 b)"]
     assert Identity.from_json(old.to_json()) == old
-
-
-@pytest.mark.parametrize(
-    ("program", "is_kept"),
-    [
-        ("/usr/bin/sleep", False),
-        ("/home/a/.pyenv/libexec/pyenv-which", False),
-        ("/opt/asdf/shims/node", False),
-        ("/home/a/.venv/bin/chain", True),
-        ("/usr/libexec/chain", True),
-    ],
-)
-def test_the_passing_tools_of_a_wrapper_are_no_node_programs(program, is_kept):
-    assert bool(list(behind_wrappers([], [NodeProgram("nodes", program, child=True)]))) == is_kept
 
 
 def use(project, command, files):

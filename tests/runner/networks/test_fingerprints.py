@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from runner.networks import fingerprints
-from runner.networks.fingerprints import NodeProgram, of_command, of_image, of_process
+from runner.networks.fingerprints import NodeProgram, behind_wrappers, of_command, of_image, of_process
 
 
 def journalled_programs(programs):
@@ -94,3 +94,17 @@ def test_images_are_identified_by_digest():
     assert of_image("g", "geth:1", "docker.io/geth@sha256:abc").sha256 == "abc"
     assert of_image("g", "geth:1", "sha256:abc").sha256 == "abc"
     assert of_image("g", "geth:1", "").sha256 is None
+
+
+@pytest.mark.parametrize(
+    ("program", "is_kept"),
+    [
+        ("/usr/bin/sleep", False),
+        ("/home/a/.pyenv/libexec/pyenv-which", False),
+        ("/opt/asdf/shims/node", False),
+        ("/home/a/.venv/bin/chain", True),
+        ("/usr/libexec/chain", True),
+    ],
+)
+def test_the_passing_tools_of_a_wrapper_are_no_node_programs(program, is_kept):
+    assert bool(list(behind_wrappers([], [NodeProgram("nodes", program, child=True)]))) == is_kept
