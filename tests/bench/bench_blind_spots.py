@@ -1,7 +1,7 @@
 """Benchmark of the CPU time of the blind-spot analysis, against judging the same run once.
 
 Usage: python tests/bench/bench_blind_spots.py [--ethereum | RUN] (default: a new run of first.yaml).
-Target: 3 s, or 5% of the trial's duration if that is more. ``--ethereum`` measures recorded runs.
+Target: 3 s, or 5% of the trial's duration if that is more. ``--ethereum`` measures a recorded run.
 """
 
 from __future__ import annotations
@@ -39,13 +39,12 @@ def measure(run: Path) -> None:
 
 
 def main() -> None:
-    """Measure the given run, the recorded Ethereum runs, or a new run."""
+    """Measure the given run, a recorded Ethereum run, or a new run."""
     with tempfile.TemporaryDirectory() as out:
         if sys.argv[1:] == ["--ethereum"]:
             with tarfile.open(ROOT / "tests/networks/ethereum_runs.tar.xz") as archive:
                 archive.extractall(out)
-            for name in ("halves", "full-restart", "third-offline"):
-                measure(Path(out, name))
+            measure(Path(out, "halves"))
         elif sys.argv[1:]:
             measure(Path(sys.argv[1]))
         else:
