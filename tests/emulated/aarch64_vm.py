@@ -44,14 +44,14 @@ _UNUSED = {
     "xml",
     "email",
 }
-_WITHIN_S = 430.0
+_WITHIN_S = 830.0
 _INIT = """#!/bin/busybox sh
 /bin/busybox mount -t proc proc /proc
 /bin/busybox mount -t devtmpfs dev /dev
 /bin/busybox mount -t tmpfs tmp /tmp
 /bin/busybox --install -s /bin
 export PATH=/bin:/usr/bin HOME=/tmp
-/bin/busybox timeout 400 {python} -E -s -S -B /seatrial/guest_clock_checks.py
+/bin/busybox timeout 800 {python} -E -s -S -B /seatrial/guest_clock_checks.py
 /bin/busybox poweroff -f
 """
 

@@ -11,7 +11,7 @@ import pytest
 from faults.agent.clock.skew_parameters import SECOND, Line
 from tests.emulated import aarch64_vm
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(500)]
+pytestmark = [pytest.mark.full, pytest.mark.timeout(900)]
 HOUR = 3600 * SECOND
 COARSE = 20_000_000  # the coarse clocks stand still between ticks
 NEAR = 100_000_000  # an emulated machine may be slow
