@@ -32,6 +32,7 @@ def test_ctrl_c_ends_the_job_although_the_stage_handles_it():
 
 STUBS = """
 set_up() { :; }
+apt_install() { :; }
 run_tests() { echo "$4" >>"$RAN"; [ "$4" != "$BROKEN" ]; }
 """
 OTHERS = {"run", "matrix", "edges", "claims", "newest-python", *FULL} - {"agent", "docker"}
