@@ -26,7 +26,7 @@ SIGNED, INTERRUPTED = (f"{name}/20261225-023957-release" for name in ("gate", "i
 KINDS = ("gate", "interrupted", "sweep", "explore")
 CAMPAIGNS = [
     *(("655a1e8", kind) for kind in (*KINDS, "watch")),
-    *((release, kind) for release in ("7b6cc70a", "30c1310d", "540d88a0") for kind in KINDS),
+    *((release, kind) for release in ("7b6cc70a", "30c1310d", "540d88a0", "7b8be64c") for kind in KINDS),
 ]
 
 
@@ -51,7 +51,7 @@ def test_summary_and_report_read_the_campaigns_of_each_release(release, kind, tm
     assert run in (stored / "page.html").read_text()
 
 
-@pytest.mark.parametrize("release", ["655a1e8", "7b6cc70a", "30c1310d", "540d88a0"])
+@pytest.mark.parametrize("release", ["655a1e8", "7b6cc70a", "30c1310d", "540d88a0", "7b8be64c"])
 def test_a_search_continues_in_the_folder_of_each_release_and_keeps_its_findings(release, tmp_path):
     [folder] = (unpack(release, tmp_path) / "explore").iterdir()
     found, trials = [file.read_text() for file in folder.glob("found*.yaml")], last_trial(folder)

@@ -1,0 +1,6 @@
+seatrial: 2
+name: clock-skew
+about: Set one node's clock 2 s ahead, and then back.
+network: network.yaml
+timeline:
+  - {for: 1.5 failovers, clock: {pick: 1, offset: +2s}, name: skew}

@@ -1,0 +1,6 @@
+seatrial: 2
+name: partition-thirds
+about: Split the network into three sides, so that none has a quorum.
+network: network.yaml
+timeline:
+  - {for: 0.5 deadlines, partition: {shape: thirds, by: stake}, name: split}

@@ -1,0 +1,6 @@
+seatrial: 2
+name: pause
+about: Freeze one node. The gate narrows the choice to the leader, if a fact names it.
+network: network.yaml
+timeline:
+  - {for: 1.5 failovers, pause: {pick: 1}, name: pause}
