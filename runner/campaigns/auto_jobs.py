@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
+from statistics import fmean
 
 from runner.campaigns.host_usage import Host, Usage
 from runner.campaigns.model import GateTrial, Result
@@ -27,6 +28,8 @@ PERIOD_S = 1.0
 """The time between two measurements, and at least between two starts, because a start is a burst of work."""
 MEASURE_S = 3.0
 """How long a trial is measured from its steady state before others of its kind may start."""
+CALM_S = 10.0
+"""The time without a host stall after which one more trial is allowed again."""
 CPU_SHARE = 0.9
 JOBS_PER_CORE = 4
 MEMORY_MARGIN, EARLY_MEMORY_MARGIN = 1.25, 2.0
@@ -103,7 +106,8 @@ class AutoJobs:
         self.ceiling = min(MAX_JOBS, math.ceil(JOBS_PER_CORE * self._host.cores))
         """The most trials at once. Only a starved trial changes it, and always downwards."""
         self._limit = self.ceiling
-        """Falls at a host stall, and rises again with each trial that had none."""
+        """Falls at a host stall, and rises again while there is none."""
+        self._calm_since = clock()
         self._measured_at, self._idle_s = clock(), self._host.idle_s()
         self._idle_cores = self._foreign_cores = 0.0
         self._free_memory = self._most = 0
@@ -119,7 +123,7 @@ class AutoJobs:
         if not all(trial.kind.is_measured for trial in trials):
             return False
         budget = min(CPU_SHARE * self._host.cores, CPU_SHARE * self._host.cpus - self._foreign_cores)
-        cores = sum(self._cores(trial.kind) for trial in trials)
+        cores = sum(trial.cores or self._cores(trial.kind) for trial in trials)
         growth = sum(trial.kind.peak_memory * trial.kind.memory_margin - trial.memory for trial in trials)
         memory = self._free_memory - growth
         if not kind.is_measured:  # it may be much larger than the others, so leave it most of the machine
@@ -128,7 +132,8 @@ class AutoJobs:
         return has_cpu and kind.peak_memory * kind.memory_margin <= memory
 
     def _cores(self, kind: _Kind) -> float:
-        return max([kind.cores, *(trial.cores for trial in self._running.values() if trial.kind is kind)])
+        running = (trial.cores for trial in self._running.values() if trial.kind is kind)
+        return fmean([cores for cores in (kind.cores, *running) if cores] or [0.0])
 
     def begin(self, trial: GateTrial, pid: int, run: Path) -> None:
         """Start to measure the trial with this process and run folder."""
@@ -161,12 +166,15 @@ class AutoJobs:
         for trial in trials:
             trial.cpu_s += foreign_s / len(trials) if self._containers else 0.0
             self._update(trial, now)
+        if now - self._calm_since >= CALM_S:
+            self._limit, self._calm_since = min(self._limit + 1, self.ceiling), now
 
     def _update(self, trial: _Trial, now: float) -> None:
         lost_s = trial.lost_s
         trial.read_journal(now, with_memory=self._containers)
         if trial.lost_s > lost_s:
             self._limit = min(self._limit, max(1, len(self._running) - 1))
+            self._calm_since = now
         trial.memory = (trial.tree.memory if trial.tree else 0) + sum(trial.node_memory.values())
         trial.kind.peak_memory = max(trial.kind.peak_memory, trial.memory)
         if trial.steady and (steady_s := now - trial.steady[0]) >= MEASURE_S:
@@ -184,8 +192,6 @@ class AutoJobs:
             trial.kind.cores = trial.cores or trial.cpu_s / max(result.took_s, PERIOD_S)
             if result.held:
                 trial.kind.memory_margin = MEMORY_MARGIN
-        if not trial.lost_s:
-            self._limit = min(self._limit + 1, self.ceiling)
         if cancelled or trial.crowd == 1 or not _stalls_explain(result, trial.run, trial.lost_s):
             return 0
         self.back_off(trial.crowd)

@@ -98,7 +98,7 @@ def test_a_larger_network_is_not_taken_to_cost_as_little_as_a_smaller_one(tmp_pa
     assert [machine.run("small", 6), machine.run("large")] == [2, 3]
 
 
-def test_a_stall_lowers_the_number_of_trials_until_a_trial_has_none(tmp_path):
+def test_a_stall_lowers_the_number_of_trials_until_the_host_is_calm_again(tmp_path):
     machine = Machine(tmp_path, {"a": (1, 1)})
     machine.run("a")
     for trial in machine.trials:
@@ -106,8 +106,7 @@ def test_a_stall_lowers_the_number_of_trials_until_a_trial_has_none(tmp_path):
     machine.run("a", 1)
     machine.end()
     machine.end()
-    assert machine.run("a") == 6
-    machine.end()
+    assert machine.run("a", 8) == 6
     assert machine.run("a") == 7
 
 
