@@ -1,7 +1,7 @@
 """A node's persistent state: an append-only log with one JSON list per line.
 
-A partial last line, left by a kill, is truncated. There is no fsync, because the log must survive only a
-process crash, not a host crash.
+A partial last line, left by a kill, is truncated. Writes are synchronous only on a volume of the node's own,
+which a power loss needs: on a shared disk, a thousand nodes would wait for each other.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ class Disk:
     def __init__(self, folder: str) -> None:
         path = Path(folder)
         path.mkdir(parents=True, exist_ok=True)
-        self._fd = os.open(path / "chain.log", os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o644)
+        flags = os.O_RDWR | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | (os.O_DSYNC if path.is_mount() else 0)
+        self._fd = os.open(path / "chain.log", flags, 0o644)
 
     def read(self) -> list[list[Any]]:
         """Return all complete records in order, truncating a partial last line."""
