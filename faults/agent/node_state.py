@@ -162,6 +162,7 @@ class Node:
         "is_counter_lost",
         "is_exit_expected",
         "is_new",
+        "is_replacement_due",
         "is_start_interrupted",
         "known",
         "location",
@@ -253,6 +254,7 @@ class Node:
         """The files outside the data directory that the node had open for writing."""
         self.absent = False
         """Whether a replaceable node has not been created yet."""
+        self.is_replacement_due = False
         self.wipe_due: float | None = None
         """When a replaceable node went down for a wipe, which its next replacement performs."""
         self.replacement: PendingReplacement | None = None

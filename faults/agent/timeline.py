@@ -352,6 +352,8 @@ class Timeline:
         self._nodes.reconcile(desired, due_at)
         for event in change.events:
             if event["do"] == "restart":
+                for name in event["nodes"] if event.get("replace") else ():
+                    self._nodes.all[name].is_replacement_due = True
                 signal_name = event.get("signal", "kill")
                 self._nodes.restart(event["nodes"], signal_name, bool(event.get("wipe")), due_at)
         self._state = change.state

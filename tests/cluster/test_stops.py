@@ -53,3 +53,22 @@ def test_an_upgrade_in_format_2_runs_the_init_containers(project: Project, migra
     (project.folder / "trial.yaml").write_text(yaml.safe_dump(trial))
     project.call("run", "trial.yaml", "--network", NETWORK, code=code)
     assert {event["name"] for event in project.events("container")} == ({"migrate"} if code else set())
+
+
+@pytest.mark.parametrize("replace", [False, True])
+def test_only_a_replaced_pod_loses_its_empty_dir(project: Project, replace: bool) -> None:  # noqa: F811
+    script = f"[ -e /scratch/mark ] && echo survived; echo > /scratch/mark; {NODE}"
+    mounts = [{"name": "scratch", "mountPath": "/scratch"}]
+    pod = {
+        "containers": [
+            {"name": "node", "image": GOOD, "command": ["sh", "-c", script], "volumeMounts": mounts}
+        ],
+        "volumes": [{"name": "scratch", "emptyDir": {}}],
+    }
+    (project.folder / "all.yaml").write_text(yaml.safe_dump(workload("StatefulSet", "node", pod)))
+    group = {"find": {"statefulset": "node"}}
+    project.edit(NETWORK, deploy={"manifests": "all.yaml"}, nodes=group, observe=None, workload=None)
+    trial = {"seatrial": 2, "timeline": [{"restart": {"signal": "term", "replace": replace}}]}
+    (project.folder / "trial.yaml").write_text(yaml.safe_dump(trial))
+    project.call("run", "trial.yaml", "--network", NETWORK, code=0)
+    assert any("survived" in log.read_text() for log in project.folder.rglob("node-0*.log")) != replace

@@ -197,6 +197,19 @@ def test_restart_fault_stops_a_container_only_once_under_any_docker_restart_poli
     assert len(running.events("exited")) == len(timeline)
 
 
+@pytest.mark.core
+def test_a_replaced_container_keeps_only_its_volumes(docker, trial, tmp_path):
+    script = "for file in /mark /anonymous/mark; do [ -e $$file ] && echo $$file; echo > $$file; done; "
+    script += "trap 'exit 0' TERM; echo old; sleep 3600 & wait"
+    service = {**SERVICE, "command": ["sh", "-c", script], "volumes": ["/anonymous"]}
+    file = write(tmp_path, {"services": {"one": service}}, [{"restart": {"signal": "term", "replace": True}}])
+    file.write_text(file.read_text().replace('"seatrial": 1', '"seatrial": 2'))
+    running = trial(file)
+    result = running.end(WITHIN_S)
+    assert result.code == 0, result
+    assert (running.directory / "logs/one-1.log").read_text().split() == ["old", "/anonymous/mark", "old"]
+
+
 def test_ctrl_c_during_a_wipe_leaves_no_undo_record(docker, trial, tmp_path):
     services = {"one": {**SERVICE, "volumes": ["/anonymous"]}, "two": SERVICE}
     timeline = [{"at": "1s", "restart": {"of": "one-1", "wipe": True}}, {"at": "10m", "restart": "two-1"}]

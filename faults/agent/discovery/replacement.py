@@ -15,15 +15,16 @@ from faults.agent.node_state import Emit, Node, PendingReplacement
 def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> bool:
     """Ask the runner to replace the node if its start needs that; return whether the start must wait.
 
-    A replacement is needed if the node's container does not exist yet, is to be wiped, or has another version
-    than the desired one. The request is a ``replace`` event. ``resume`` continues the start afterwards.
+    A replacement is needed if a step asks for it, or the node's container does not exist yet, is to be wiped,
+    or has another version. The request is a ``replace`` event. ``resume`` continues the start afterwards.
     """
     if node.replacement is not None:  # already requested
         return True
     version = node.desired.version or node.spec.version
     needs_new_container = node.absent or node.wipe_due is not None or version != node.version
-    if not node.spec.replaceable or not needs_new_container:
+    if not node.spec.replaceable or not (needs_new_container or node.is_replacement_due):
         return False
+    node.is_replacement_due = False
     node.replacement = PendingReplacement(version, node.wipe_due, resume)
     node.is_exit_expected = True  # a supervisor may have restarted the old container
     emit("replace", node=node.name, version=version, wipe=node.wipe_due is not None, done=False)

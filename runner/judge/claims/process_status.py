@@ -601,6 +601,16 @@ def _verify_momentary(
     )
 
 
+def _verify_replacement(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> ClaimResult:
+    for node in _nodes(occurrence, interval):
+        started = _reported_start(index, node, "restarted", interval)
+        ends = (event["t"] for event in index.replacements if event["node"] == node and event["done"])
+        # A pod runs before the driver reports that it has replaced it.
+        if not (started and any(interval.start <= t <= started["t"] + RESTART_S for t in ends)):
+            return ClaimResult(effective=None, healed=None, why=f"{node} was not seen to get a new container")
+    return ClaimResult(effective=True, healed=True)
+
+
 def _explain_missing_starts(
     index: JournalIndex, missing: list[str], claim: ProcessClaim, due: float
 ) -> tuple[str, str]:
@@ -638,5 +648,6 @@ CLAIMS = (
     Claim("down", process_claim("down"), of=NodeStatus.key, lapses=("down",), measure=ProcessMeasurement),
     Claim("paused", process_claim("paused"), of=NodeStatus.key, lapses=("paused",)),
     Claim("restarted", process_claim("restarted"), at_once=True),
+    Claim("replaced", _verify_replacement, at_once=True),
     Claim("started", process_claim("started"), at_once=True),
 )

@@ -27,6 +27,16 @@ def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
             yield PlanProblem(text, occurrence.name, plan.steps[occurrence.step].line)
 
 
+def irreplaceable_nodes(plan: Plan) -> Iterator[PlanProblem]:
+    """Report the steps that replace containers which Seatrial has not deployed."""
+    for step in (step for step in plan.scenario.timeline if "replaced" in step.fault.claims()):
+        if not plan.scenario.network.replaces_nodes:
+            text = "'replace' needs nodes that 'deploy' creates from Compose, manifests or a chart: remove it"
+            yield PlanProblem(text, step.name, step.line)
+        elif plan.scenario.format == 1:
+            yield PlanProblem("'replace' needs format 2: write seatrial: 2", step.name, step.line)
+
+
 def _down(plan: Plan, occurrence: PlannedOccurrence, at_s: float) -> list[str]:
     """Return the nodes that this fault occurrence alone keeps down at ``at_s``."""
     status = model_at(plan, at_s, among=[occurrence]).on_nodes(NodeStatus)
