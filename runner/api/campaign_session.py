@@ -86,10 +86,15 @@ class Session:
         self._processes: list[scheduler.TrialProcesses] = []
 
     def parallel(
-        self, scenarios: Iterable[tuple[str, Scenario | None]], default: int = 1, *, in_cluster: bool = False
+        self,
+        scenarios: Iterable[tuple[str, Scenario | None]],
+        default: int = 1,
+        *,
+        in_cluster: bool = False,
+        prefers_auto: bool = False,
     ) -> int:
         """Return the most trials that may run at once. ``scenarios`` has each series' name and scenario."""
-        if not self._is_auto:
+        if not (self._is_auto or (prefers_auto and self.jobs is None)):
             return self.jobs or default
         by_series = {name: scenario for name, scenario in scenarios if scenario}
         networks = [scenario.network for scenario in by_series.values()]

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
@@ -17,14 +18,20 @@ from runner.api.stored_campaign import Gate
 from runner.campaigns import model, resume
 from runner.campaigns.chart_pins import ChartPins
 from runner.campaigns.gate import state
+from runner.campaigns.gate.candidate.scope import STANDARD, standard_gate
+from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder, GateFolderError, to_json
 from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network, resumed_params
 from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
 from runner.networks.base import NetworkError
 from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.reports.digest.gate import gate_digest
+from runner.reports.digest.model import Mark
+from runner.reports.digest.text import digest_lines
 from runner.reports.formatting import count
 from runner.reports.gate import markdown
+from runner.scenario.bundled_examples import ExampleError
 
 if TYPE_CHECKING:
     from runner.campaigns.cluster.pod_pool import PodSettings
@@ -62,7 +69,7 @@ class GateResult(CampaignResult, Gate):
 
 
 def gate(
-    file: File,
+    file: File | None = None,
     *,
     baseline: File | None = None,
     params: Assignments = None,
@@ -76,10 +83,10 @@ def gate(
 
     Raises InputError or RunError. KeyboardInterrupt propagates after the heal.
 
-    ``run_all`` is the flag ``--all``.
+    Without a ``file``, run the standard gate on ``network``. ``run_all`` is the flag ``--all``.
     """
     session = Session(options)
-    source = arguments.path(file)
+    source = _standard_gate(session) if file is None else arguments.path(file)
     signing_key = arguments.path(sign) if sign else None
     if in_cluster and keep_failed:
         raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
@@ -95,7 +102,7 @@ def gate(
         source = Path(stored.gate.file) if stored else source
         loaded_gate = loading.load_gate(
             source, network, allow_exec=session.allow_exec, survey=pins.survey,
-            params=resumed_params(stored.gate, given) if stored else given,
+            params=resumed_params(stored.gate, given) if stored else given, label="" if file else STANDARD,
         )  # fmt: skip
         assert loaded_gate.gate is not None
         if stored and stored.gate.sha256 != loaded_gate.gate.sha256:
@@ -104,7 +111,10 @@ def gate(
             str(baseline or ""), loaded_gate.gate, session.out, resumed_gate, stored, note=output.warn
         )
         parallel = session.parallel(
-            loaded_gate.scenarios.items(), definition.parallel, in_cluster=bool(in_cluster)
+            loaded_gate.scenarios.items(),
+            definition.parallel,
+            in_cluster=bool(in_cluster),
+            prefers_auto=definition.auto_jobs,
         )
         pods = _pod_settings(loaded_gate, in_cluster, parallel) if in_cluster else None
         folder = GateFolder(resumed_gate or session.create_folder(definition.name))
@@ -129,6 +139,8 @@ def gate(
             options=session.trial_options(keep_failed=keep_failed),
             on_trial=output.trial_reporter(earlier_count, quiet=session.quiet),
             note=session.note,
+            on_refusal=partial(_announce_refusal, session, definition, folder.path),
+            shows_steps=not (session.quiet or in_cluster),
             trials=lambda: session.processes(
                 parallel, _pod_pool(pods, session, folder.path) if pods else None
             ),
@@ -141,6 +153,25 @@ def gate(
         if session.exports:
             session.exports.emit("gate", {name: data[name] for name in ("gate", "answer", "reasons")})
     return session.finish(_complete(folder.path, data, signing_key))
+
+
+def _standard_gate(session: Session) -> Path:
+    if session.network is None:
+        raise InputError("name a gate file, or run the standard gate with --network FILE")
+    try:
+        return standard_gate()
+    except ExampleError as error:
+        raise InputError(str(error)) from None
+
+
+def _announce_refusal(
+    session: Session, gate: model.Gate, folder: Path, decision: Decision, results: Sequence[model.Result]
+) -> None:
+    digest = gate_digest(to_json(gate, decision, results, is_over=False), folder)
+    failures = [replace(item, report="") for item in digest.items if item.mark is Mark.FAILED]
+    for line in digest_lines(replace(digest, items=failures)):
+        session.note(line)
+    session.note("repeating the failed scenarios on the previous version; Ctrl-C skips this")
 
 
 def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> dict[str, Any]:
@@ -178,6 +209,7 @@ def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateRe
     )
     if data["invalid"] or (inconclusive_rule_unmet and not is_complete):
         flags = [f"--param={name}={value}" for name, value in data.get("parameters", {}).items()]
+        flags += [f"--network={data['network']}"] if data["network"] else []
         command = shlex.join(["seatrial", "gate", data["file"], *flags])
         output.warn(f"this gate can no longer launch; start again: {command}")
     elif not is_complete:

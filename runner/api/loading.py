@@ -119,8 +119,9 @@ def load_gate(
     allow_exec: bool,
     survey: Discovery | None = None,
     params: Mapping[str, str] | None = None,
+    label: str = "",
 ) -> LoadedGate:
-    """Load and validate a gate file. Raises InputError or RunError."""
+    """Load and validate a gate file, which warnings call ``label``. Raises InputError or RunError."""
     from runner.campaigns.gate.gate_file import read_gate
     from runner.engine.exec_policy import exec_problems
     from runner.networks import drivers
@@ -139,7 +140,7 @@ def load_gate(
         planning_errors, _warnings = plan_problems(Path(scenario.file), scenario)
         problems += planning_errors
     refuse(problems)
-    print_notes(f"{file}: warning: {warning}" for warning in loaded_gate.warnings)
+    print_notes(f"{label or file}: warning: {warning}" for warning in loaded_gate.warnings)
     return loaded_gate
 
 

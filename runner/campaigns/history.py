@@ -48,7 +48,17 @@ class History:
     @property
     def interrupted(self) -> list[Result]:
         """The trials that were stopped with the campaign, and do not count."""
-        return [entry.result for _, entry in sorted(self.entries.items()) if entry.is_interrupted]
+        return [entry.result for _, entry in self._deciding if entry.is_interrupted]
+
+    @property
+    def on_previous(self) -> list[Result]:
+        """The repeats of failed trials on the previous version."""
+        repeats = (entry for entry in self.entries.values() if entry.attempt.trial.previous)
+        return [entry.result for entry in repeats if not entry.is_interrupted]
+
+    @property
+    def _deciding(self) -> list[tuple[int, Entry]]:
+        return sorted(item for item in self.entries.items() if not item[1].attempt.trial.previous)
 
     @property
     def results(self) -> list[Result]:
@@ -62,7 +72,7 @@ class History:
         """
         by_sequence: dict[int, Result] = {}
         last_on_network: dict[str, int] = {}  # existing network → the sequence number of its latest trial
-        for sequence, entry in sorted(self.entries.items()):
+        for sequence, entry in self._deciding:
             by_sequence[sequence] = entry.result
             network = entry.attempt.network  # empty if the trial started a network of its own
             if network and entry.result.unhealthy and not entry.is_interrupted:

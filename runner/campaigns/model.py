@@ -13,6 +13,7 @@ from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
 from runner.records.containers import ContainerFailure
 from runner.records.standard_checks import AppliedWaiver, NotChecked
+from runner.records.stops import StopVerdict
 
 Outcome = Literal["held", "violated", "inconclusive"]
 
@@ -37,6 +38,10 @@ class Series:
     has_faults: bool = True
     optional: bool = field(default=False, kw_only=True)
     """Whether it is left out if a host lacks a capability that it needs."""
+    is_mixed: bool = field(default=False, kw_only=True)
+    """Whether only some nodes run the candidate when the faults come."""
+    previous_sets: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """The further ``sets`` that keep the nodes on the previous version; empty if that is impossible."""
 
     @property
     def network_key(self) -> str:
@@ -86,6 +91,23 @@ class Reset:
 
 
 @dataclass(frozen=True)
+class Candidate:
+    """The release that a gate tests. ``versions`` has the version to which each group is upgraded."""
+
+    versions: Mapping[str, str] = field(default_factory=dict)
+    previous: str = ""
+    """The name of the version that it replaces, if that has one."""
+    upgraded: Sequence[str] = ()
+    """The nodes of those groups."""
+    at_halt: bool = False
+
+    @property
+    def name(self) -> str:
+        """The names of its versions; empty if the network has only one."""
+        return " and ".join(dict.fromkeys(self.versions.values()))
+
+
+@dataclass(frozen=True)
 class Gate:
     """A gate file, read and checked. Paths are absolute; ``time_s`` bounds the whole gate."""
 
@@ -113,6 +135,11 @@ class Gate:
     format: int = field(default=1, kw_only=True)
     left_out: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The optional scenarios that the network cannot support, each with the reason."""
+    candidate: Candidate | None = field(default=None, kw_only=True)
+    caveats: tuple[str, ...] = field(default=(), kw_only=True)
+    """The limits of any launch that are known before the first trial."""
+    auto_jobs: bool = field(default=False, kw_only=True)
+    """Whether ``--jobs`` defaults to ``auto``."""
 
     def trials(self) -> int:
         """Return the total number of planned trials."""
@@ -126,8 +153,12 @@ class GateTrial:
     series: str
     number: int
     undisturbed: bool = False
+    previous: bool = field(default=False, kw_only=True)
+    """Whether it repeats a failed trial on the previous version. It then decides nothing."""
 
     def __str__(self) -> str:
+        if self.previous:
+            return f"{self.series} on the previous version"
         return f"{self.series} {'undisturbed ' if self.undisturbed else ''}{self.number}"
 
 
@@ -194,6 +225,9 @@ class Result:
     """Whether the chain stood still and no workload was checked, so that no liveness was examined."""
     unsupported: str = field(default="", compare=False, kw_only=True)
     """The capability that a host lacked, if the trial was refused for that."""
+    switched_off: tuple[NotChecked, ...] = field(default=(), compare=False, kw_only=True)
+    overdue_stops: tuple[StopVerdict, ...] = field(default=(), compare=False, kw_only=True)
+    failed_checks: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
 
     @property
     def uses_allowance(self) -> bool:

@@ -154,7 +154,7 @@ def _read_run_or_list(
             if campaign_results is None or folder.name in campaign_results:
                 _add_run(run, discovered, campaign_results[folder.name] if campaign_results else None)
             else:
-                discovered.unread[str(folder)] = "the trial was interrupted or is still running"
+                discovered.unread.setdefault(str(folder), "the trial was interrupted or is still running")
         return (), campaign_results
     if any((folder / name).exists() for name in (*CAMPAIGN_FILES, trial_records.FOLDER)):
         campaign_results = _campaign_results(folder, discovered)
@@ -178,6 +178,8 @@ def _campaign_results(folder: Path, discovered: FoundRuns) -> dict[str, Result] 
         return None
     if history.problems:
         discovered.unread[str(folder)] = "; ".join(history.problems)
+    for repeat in history.on_previous:
+        discovered.unread[str(folder / trial_records.TRIALS / repeat.run)] = "it ran the previous version"
     results = history.results
     lost_trials = (result for result in results if not result.run)
     for result in lost_trials:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 
 from runner.campaigns import resume
+from runner.campaigns.gate.candidate.regressions import first_failures
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.gate.state import decision_of
@@ -15,6 +17,7 @@ from runner.campaigns.model import Baseline, Gate, GateTrial, Result, Series
 from runner.campaigns.trial_order import remaining_trials
 from runner.campaigns.trial_pool import TrialPool
 from runner.campaigns.trial_processes import Processes, ProcessExit
+from runner.campaigns.trial_progress import TrialProgress
 from runner.campaigns.trial_results import read_result
 from runner.engine.clock import RunClock
 from runner.engine.early_end import EarlyEndMode
@@ -55,7 +58,8 @@ def early_end(gate: Gate, series: Series, trial: GateTrial, *, whole: bool = Fal
     if gate.brief and not checks_never_rule and not gate.rules.covers:
         return "decided"
     # Other rules need the rest of the trial. So do its times, or only the fast ones would be measured.
-    goes_on = whole or (gate.rules.allowed_failures(series.times) and not trial.undisturbed)
+    is_measured = whole and not gate.candidate
+    goes_on = is_measured or (gate.rules.allowed_failures(series.times) and not trial.undisturbed)
     return "" if goes_on else "violated"
 
 
@@ -82,6 +86,8 @@ class CampaignScheduler:
         prepare: Callable[[], None] = lambda: None,
         first_seed: int | None = None,
         options: RunOptions | None = None,
+        on_refusal: Callable[[Decision, Sequence[Result]], None] = lambda decision, results: None,
+        shows_steps: bool = False,
     ) -> None:
         """Set up a session that runs up to ``parallel`` trials at once.
 
@@ -89,13 +95,15 @@ class CampaignScheduler:
         trial. ``trials`` creates the manager of the trial processes, and ``note`` receives progress lines.
 
         ``prepare`` is called once the folder is locked. With ``first_seed``, trial 1 gets that seed, trial 2
-        the next one, and so on.
+        the next one, and so on. ``on_refusal`` is called before the repeats on the previous version.
         """
         self._gate = gate
         self._folder = folder
         self._baseline = baseline
         self._run_all = whole
         self._on_trial = on_trial
+        self._on_refusal = on_refusal
+        self._progress = TrialProgress() if shows_steps else None
         self._open_processes = trials
         self._earlier_results = results
         self._prepare = prepare
@@ -140,9 +148,47 @@ class CampaignScheduler:
                 # Trials inherit the lock, so that a resume waits for any that outlive this process.
                 pool.processes.inherited = (lock,)
                 while self._step(pool.processes):
-                    pool.wait()
+                    self._wait()
                     self.ended_by = pool.failure or self.ended_by
+            if self._decision.answer == "do not launch" and not (
+                self.ended_by or pool.processes.is_signalled
+            ):
+                self._repeat_on_previous(lock)
         return self._decision
+
+    def _wait(self) -> None:
+        pool = self._pool
+        pool.wait()
+        runs = {trial: self._folder.trials / attempt.run for trial, (attempt, _) in pool.running.items()}
+        if self._progress and (line := self._progress.line(self._clock.now(), runs)):
+            pool.note(line)
+
+    def _repeat_on_previous(self, lock: int) -> None:
+        """Repeat each series' first failed trial with its seed, but without the upgrade."""
+        pool, repeated = self._pool, {result.trial.series for result in self._decision.on_previous}
+        seeds = {
+            replace(failure.trial, previous=True): failure.seed
+            for name, failure in first_failures(
+                self._gate, [*self.results, *self._decision.interrupted]
+            ).items()
+            if name in self._series and self._series[name].previous_sets and name not in repeated
+        }
+        if not seeds:
+            return
+        self._on_refusal(self._decision, self.results)
+        pool.processes = self._open_processes()
+        with pool.processes:
+            pool.processes.inherited = (lock,)
+            while pool.is_busy or (seeds and not (pool.failure or pool.processes.stopped)):
+                if self._clock.now() > (self._gate.time_s or inf) and not pool.processes.stopped:
+                    pool.processes.stop(TIME_LIMIT_REACHED)
+                for trial, seed in list(seeds.items()):
+                    series, request = self._series[trial.series], self._request(trial)
+                    options = replace(request.options, seed=seed, name=f"{request.options.name}-previous")
+                    request = replace(request, sets={**series.sets, **series.previous_sets}, options=options)
+                    if pool.offer(trial, request, series.network_key):
+                        del seeds[trial]
+                self._wait()
 
     def _update_decision(self) -> None:
         """Recompute the decision, and write it to the campaign's folder."""
@@ -227,6 +273,8 @@ class CampaignScheduler:
             return
         if not entry.is_interrupted:
             self._on_trial(result)
+        if result.trial.previous:
+            return
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
         elif result.unhealthy and self._remains_unhealthy(entry):

@@ -78,6 +78,9 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         not_checked=verdict.not_checked,
         has_standard_checks=any(one.standard for one in verdict.expectations),
         is_idle=is_idle(verdict),
+        switched_off=verdict.switched_off,
+        overdue_stops=tuple(stop for stop in verdict.stops if stop.overdue),
+        failed_checks=frozenset(cause.condition for one in verdict.expectations for cause in one.causes),
     )
     if verdict.verdict != "inconclusive":
         return result
@@ -305,6 +308,7 @@ def to_json(result: Result) -> dict[str, Any]:
         "sampled_s": result.sampled_s,
         "took_s": result.took_s,
         **({"starved": True} if result.starved else {}),
+        **({"damaged": True} if result.damage and result.held and result.has_standard_checks else {}),
     }
 
 

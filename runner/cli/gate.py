@@ -35,6 +35,7 @@ from runner.cli.shared.options import (
 
 EPILOG = (
     "\b\nExamples:\n"
+    "  seatrial gate --network network.yaml          run the standard gate\n"
     "  seatrial gate gates/launch.yaml\n"
     "  seatrial gate gates/launch.yaml --baseline last --junit report.xml\n"
     "  seatrial gate gates/upgrade.yaml --param old=1.4.0 --param new=1.5.0\n"
@@ -51,9 +52,13 @@ def register(app: typer.Typer) -> None:
 
 def gate(
     file: Annotated[
-        Path,
-        typer.Argument(metavar="GATE", help="A gate file, or a gate's folder to resume.", show_default=False),
-    ],
+        Path | None,
+        typer.Argument(
+            metavar="[GATE]",
+            help="A gate file, or a gate's folder to resume. Default: the standard gate, on --network.",
+            show_default=False,
+        ),
+    ] = None,
     baseline: Annotated[
         str | None,
         typer.Option(
@@ -137,7 +142,7 @@ def gate(
 
 
 @contextmanager
-def _errors_as_json(file: Path, *, json: bool) -> Iterator[None]:
+def _errors_as_json(file: Path | None, *, json: bool) -> Iterator[None]:
     """With ``--json``, also report a fatal error as a document in the format of ``gate.json``."""
     from runner.campaigns.gate.folder import undecided_json
 
@@ -145,6 +150,6 @@ def _errors_as_json(file: Path, *, json: bool) -> Iterator[None]:
         yield
     except typer.Exit as ended:
         if json and isinstance(ended.__cause__, console.ReportedError):
-            data = undecided_json(str(file.absolute()), str(ended.__cause__).splitlines())
+            data = undecided_json(str(file.absolute()) if file else "", str(ended.__cause__).splitlines())
             console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
         raise

@@ -91,6 +91,14 @@ class EarlyEnd:
         self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""
 
+    def spares_final_reads(self, now: float, events: Iterable[Event]) -> bool:
+        """Return whether a run that ends at its first violation has one, so that no read-back can matter."""
+        if self._mode != "violated" or all(
+            one.answer is not Answer.VIOLATED for one in self._watch.pending(now)
+        ):
+            return False
+        return judge(self._scenario, events, unreported_s=UNREPORTED_S, stages=False).verdict == "violated"
+
     def _are_recovery_windows_finished(self, pending: Sequence[ExpectationStatus]) -> bool:
         """Return whether every ``after`` expectation has a window, and all of those have held or closed."""
         windows = [status for status in pending if status.phase == "after"]

@@ -369,6 +369,9 @@ class LiveRun:
             if not self._end_on_problem(time_limit_s, max_sample_gap_s):
                 self.if_reachable(self._tick)
         self._set_quiet(False)
+        reads_back = self.ended_by == "plan" or self.stalled
+        if reads_back and self._early_end.spares_final_reads(self.clock.now(), self.record):
+            self._end_reason, self.stalled = ("violated", ""), False
         if self.ended_by in ("plan", "decided"):
             self._await_observations()
         self._timeout_s = inf

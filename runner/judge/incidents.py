@@ -7,15 +7,21 @@ from itertools import islice
 from math import inf
 
 from runner.judge.findings.share import names
+from runner.judge.host_stalls import HostStalls
+from runner.judge.node_versions import declared_version
 from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.process_index import Crash
 from runner.judge.observed.snapshot import EMPTY
+from runner.judge.observed.stops import Stop
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.records.blind_spots import Incident
 from runner.records.stops import StopVerdict
+from runner.scenario.model import Group, Network
 
 FINAL = "finalized"
+STALLED_SHARE = 0.25
+"""A host stall that takes this fraction of a stop timeout may be why the node missed it."""
 
 
 def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
@@ -26,9 +32,11 @@ def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
     return (*islice(conflicts, 1), *_crashes(index))
 
 
-def stop_verdicts(index: JournalIndex) -> Iterator[StopVerdict]:
+def stop_verdicts(index: JournalIndex, network: Network | None = None) -> Iterator[StopVerdict]:
     """Yield how each graceful stop ended."""
+    groups = {node: group for group in (network.groups if network else ()) for node in group.members}
     for stop in index.processes.graceful_stops:
+        group = groups.get(stop.node) if stop.outcome == "forced" else None
         duration_s, line = stop.end - stop.began if stop.end < inf else None, stop.text or ""
         yield StopVerdict(
             stop.node,
@@ -39,7 +47,14 @@ def stop_verdicts(index: JournalIndex) -> Iterator[StopVerdict]:
             stop.forced,
             stop.outcome,
             line,
+            overdue=bool(network and group and _is_overdue(stop, group, network, index)),
+            version=declared_version(index, group, stop.node, stop.process_started) if group else "",
         )
+
+
+def _is_overdue(stop: Stop, group: Group, network: Network, index: JournalIndex) -> bool:
+    is_declared = group.stop_s() is not None or network.driver in ("docker", "kubernetes")
+    return is_declared and HostStalls.of(index).lost_s(stop.began, stop.end) < STALLED_SHARE * stop.timeout_s
 
 
 def _crashes(index: JournalIndex) -> Iterator[Incident]:

@@ -29,6 +29,7 @@ from runner.judge.frame import Frame
 from runner.judge.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
 from runner.judge.host_stalls import HostStalls
 from runner.judge.incidents import incidents, stop_verdicts
+from runner.judge.lost_chain import lost_chain
 from runner.judge.observed.block_interval import Interval
 from runner.judge.observed.snapshot import Snapshot
 from runner.judge.optional_faults import required_proofs
@@ -45,6 +46,7 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.node_timeline import BEFORE_S
 from runner.judge.state.occurrences import Event
 from runner.judge.stop_conditions import WatchedCondition, conditions
+from runner.judge.switched_off import switched_off
 from runner.judge.unchecked_damage import UncheckedDamage
 from runner.judge.window import Window
 from runner.judge.window_bounds import as_checked, frames_of
@@ -122,7 +124,7 @@ def judge(
     The events are read more than once, so an iterator is buffered in memory. For a run in progress,
     ``unreported_s`` is the time at the journal's end in which a host stall may not have been reported yet.
     ``stages=False`` saves the work of timing the recovery stages and failovers, which decide nothing.
-    ``only`` limits the verdict to some results, and ``only_recovery`` to the standard recoveries.
+    ``only`` limits the verdict to some results, and ``only_recovery`` to the last standard recovery.
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
@@ -161,6 +163,7 @@ def judge(
         event_count=event_count,
         stages=stages,
         only=only,
+        only_last=only_recovery,
         unchecked=checks.expectations if looks_for_damage else (),
     )
     results = [_resolve_case(case) for case in cases]
@@ -192,6 +195,8 @@ def judge(
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
     recorded = (*incidents(index, history), *excused_incidents(containers))
+    if any(one.check == "never_back" for one in (*applied.not_checked, *lacking)):
+        recorded += tuple(islice(lost_chain(scenario, index, history.memory), 1))
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
         run=str(header.get("run", "")),
@@ -216,8 +221,9 @@ def judge(
             recorded, expectations, checks, damage, is_held=verdict == "held"
         ),
         containers=containers,
-        stops=tuple(stop_verdicts(index)),
+        stops=tuple(stop_verdicts(index, scenario.network)),
         not_checked=(*standard_results.not_checked(scenario, applied, index, proofs), *lacking),
+        switched_off=tuple(switched_off(scenario, index)),
         waivers=applied.waivers,
         node_count=sum(not node.helper for node in index.nodes),
         duration_s=index.observed_until,
@@ -259,6 +265,7 @@ def _evaluate_windows(
     event_count: int,
     stages: bool,
     only: Part | None,
+    only_last: bool,
     unchecked: tuple[Expectation, ...],
 ) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons, UncheckedDamage]:
     """Evaluate all expectations, stop conditions and peer comparisons by replaying the journal.
@@ -280,6 +287,7 @@ def _evaluate_windows(
             for case in _cases(expectation, scenario, index, proofs, units, excuses)
             if only is None or case.name in only.names
         ]
+        cases = cases[-1:] if only_last else cases
         cases = cases if stages else [replace(case, stages={}, graces=[]) for case in cases]
         stop_conditions = list(conditions(scenario, index))
         peer_comparisons = PeerComparisons(history)

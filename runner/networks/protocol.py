@@ -72,6 +72,9 @@ class Waiver(Values):
 WaiversField = Annotated[list[Waiver], BeforeValidator(as_list, json_schema_input_type=Waiver | list[Waiver])]
 
 
+Skips = dict[str, Annotated[str, Field(pattern=r"\S")]]
+
+
 def _quorum(value: Any) -> float:
     if (quorum := parse_quorum(str(value))) is None:
         raise problem("quorum", "'quorum' must be a fraction of the stake, such as 1/2 or 2/3")
@@ -92,3 +95,4 @@ class Protocol(Values):
     optional: NamesField = ()
     """The facts that some chains do not report."""
     waive: WaiversField = Field(default_factory=list)
+    skip: Skips = Field(default_factory=dict)

@@ -25,3 +25,9 @@ class StopVerdict:
     """``interrupted``: by a ``kill``, a planned exit or the end of the run. ``unknown``: possibly a crash."""
     log_line: str = ""
     """The panic that the node logged."""
+    overdue: bool = False
+    """Whether it was forced at the timeout of its group, container or pod, and no host stall explains that;
+    only written if true.
+    """
+    version: str = ""
+    """The version that had to be forced; only written if it has a name."""

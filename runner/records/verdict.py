@@ -31,6 +31,7 @@ _RECORDS = {
     "containers": ContainerFailure,
     "stops": StopVerdict,
     "not_checked": NotChecked,
+    "switched_off": NotChecked,
     "waivers": AppliedWaiver,
 }
 UNMEASURED = (0.0, None)
@@ -333,6 +334,10 @@ class Verdict:
     """The time from the start of the run to the end of its observations."""
     caveats: tuple[str, ...] = ()
     """The limits of a held run as a whole; only written if there are any."""
+    switched_off: tuple[NotChecked, ...] = ()
+    """The standard checks that the steady state removed or narrowed, although no waiver or preset allows
+    that; only written if there are any.
+    """
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -348,7 +353,9 @@ class Verdict:
             _drop_if_empty(fault, "remedy", "sides")
         for incident in plain["incidents"]:
             _drop_if_empty(incident, "waived")
-        _drop_if_empty(plain, "not_checked", "waivers", "caveats")
+        for stop in plain["stops"]:
+            _drop_if_empty(stop, "overdue", "version")
+        _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats")
         for expectation in plain["expectations"]:
             _drop_if_empty(expectation, "recovery_range_s", "standard", "source", "hints", "node_versions")
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):

@@ -25,7 +25,10 @@ def render_text(
     paint, digest = paint or Paint(), gate_digest(gate, Path(directory))
     items = [replace(one, report=one.report and str(Path(directory, one.report))) for one in digest.items]
     lines = digest_lines(replace(digest, items=items), width, paint)
-    table = series_table(gate)
+    is_listed = (
+        "candidate" in gate and not gate["baseline"] and all(one["wanted"] == 1 for one in gate["series"])
+    )
+    table = [] if is_listed else series_table(gate)
     lines += ["", *(table_lines(table, width, paint) if table[1:] else ())]
     lines += [f"  {line}" for text in notes(gate) for line in wrap(text, width - 2, hanging="  ")]
     return "\n".join([*lines, f"Report: {clean(Path(directory, FILE))}"]) + "\n"

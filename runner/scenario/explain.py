@@ -38,6 +38,7 @@ from runner.scenario.docstrings import docstring, first_sentence
 from runner.scenario.expectations import ExpectationFields
 from runner.scenario.explain_topics import FAULTS, PREDICATES, VALUES
 from runner.scenario.field_table import field_rows
+from runner.scenario.gate_settings import PlannedHalt
 from runner.scenario.groups import GroupFields
 from runner.scenario.model import (
     Abort,
@@ -106,6 +107,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "udp": UdpPeering,
     "versions": Version,
     "waive": Waiver,
+    "halt": PlannedHalt,
     "workload": WorkloadFields,
     # Mappings that occur only inside another section.
     "container find": ContainerFind,

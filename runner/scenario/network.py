@@ -57,6 +57,8 @@ NETWORK_KEYS = (
     "workload",
     "recovery",
     "waive",
+    "halt",
+    "skip",
 )
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})

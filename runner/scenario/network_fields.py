@@ -20,6 +20,7 @@ from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.networks.topology import Topology, TopologyShape
 from runner.scenario.docstrings import field_descriptions
+from runner.scenario.gate_settings import GateSettings
 from runner.scenario.groups import GroupFields
 from runner.scenario.model import Links, Setup
 from runner.scenario.observe import ObserveField
@@ -45,7 +46,7 @@ DISCOVERED_GROUPS = {
 _AnyGroup: Any = reduce(or_, DISCOVERED_GROUPS.values(), GroupFields)
 
 
-class _Common(StandardFields):
+class _Common(GateSettings, StandardFields):
     """The network under test: its driver, nodes and observers."""
 
     driver: Annotated[str, Field(json_schema_extra={"enum": list(DRIVERS)})]

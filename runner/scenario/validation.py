@@ -19,6 +19,7 @@ from runner.records.standard_checks import Derived
 from runner.scenario import overrides, parameters
 from runner.scenario.chaostoolkit_settings import KEY, read_toolkit
 from runner.scenario.expectations import ParsedExpectation, read_abort, read_expectation, with_default_names
+from runner.scenario.gate_settings import check_gate_settings
 from runner.scenario.genesis import check_protocol_times
 from runner.scenario.links import check_links
 from runner.scenario.model import Abort, Limits, Scenario, Toolkit
@@ -124,6 +125,8 @@ class Checker:
         toolkit = read_toolkit(self.data.get(KEY), parameter_values, self.context)
         sweep = self._read_sweep()
         standard = self._read_standard(parsed_steps, parsed_network)
+        if parsed_network.network:
+            check_gate_settings(self.data["network"], parsed_network.network, self.context)
 
         check_definitions(self.context, report_unused=not self.origin)
         check_mentions(names, self.context)

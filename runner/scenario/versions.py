@@ -84,9 +84,15 @@ def _check_planned_halt(parsed: ParsedStep, context: Context) -> None:
             "'upon' needs 'when' and 'within' in its step, such as when: {log: UPGRADE NEEDED}, within: 60s"
         )
         context.report.add((*parsed.loc, parsed.kind, "upon"), text, key=True)
-    elif not _selects_no_nodes(parsed.step.when):
+    else:
+        check_halt_condition(parsed.step.when, parsed.loc, context)
+
+
+def check_halt_condition(when: That, loc: Loc, context: Context) -> None:
+    """Report a ``when`` in the mapping at ``loc`` that cannot be checked on each node by itself."""
+    if not _selects_no_nodes(when):
         text = "with 'upon', 'when' is checked on each target: use conditions on single nodes, without 'of'"
-        context.report.add((*parsed.loc, "when"), text, key=True)
+        context.report.add((*loc, "when"), text, key=True)
 
 
 def _selects_no_nodes(that: That) -> bool:

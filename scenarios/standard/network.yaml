@@ -1,3 +1,8 @@
 # The built-in test network. Pass your own with --network.
 driver: local
 nodes: {count: 4, use: devnet, layer: 500ms, versions: {v2: {}}}
+units: {epoch: 16 layers}
+workload:
+  send: transactions
+  rate: 20/s
+  find: {http: /blocks/$height, ports: {status: 7001}, value: $key, within: 10s}

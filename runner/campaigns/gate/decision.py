@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from runner.campaigns.gate import coverage, damage, rules
+from runner.campaigns.gate.candidate import rules as candidate_rules
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Baseline, Gate, Result
@@ -32,6 +33,7 @@ class Decision:
     """Trials that were stopped with the gate. They are listed, and do not count."""
     left_out: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The optional scenarios that the network or a host cannot support, each with the reason."""
+    on_previous: tuple[Result, ...] = field(default=(), kw_only=True)
 
     @property
     def invalid(self) -> str:
@@ -68,6 +70,8 @@ def decide(
         checked_rules.append(damage.no_damage([*results, *interrupted]))
         if (liveness := damage.liveness(results)).gaps:
             checked_rules.append(liveness)
+    if gate.candidate:
+        checked_rules += candidate_rules.unmet(gate, results, interrupted)
     checked_rules.append(rules.inconclusive(gate, results))
     for name in gate.rules.never:
         checked_rules.append(rules.never(name, tallies, [*results, *interrupted]))
@@ -87,7 +91,7 @@ def decide(
         answer,
         unique_reasons,
         tallies,
-        is_settled=answer != "cannot tell",
+        is_settled=answer != "cannot tell" or candidate_rules.cannot_be_judged(gate, results),
         rules=tuple(checked_rules),
         interrupted=tuple(interrupted),
         left_out={**gate.left_out, **refused},
@@ -116,4 +120,4 @@ def _conclude(
     conclusive = sum(tally.held + tally.violated for tally in tallies)
     never_clause = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
     caveats = [text for rule in checked_rules for text in rule.caveats]
-    return "launch", [f"{held} of {count(conclusive, 'trial')} held{never_clause}", *caveats]
+    return "launch", [f"{held} of {count(conclusive, 'trial')} held{never_clause}", *gate.caveats, *caveats]

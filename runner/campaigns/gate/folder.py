@@ -7,7 +7,7 @@ import math
 import time
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from fractions import Fraction
 from pathlib import Path
 from typing import Any
@@ -15,9 +15,10 @@ from typing import Any
 from runner.campaigns import trial_records
 from runner.campaigns import trial_results as records
 from runner.campaigns.gate import coverage, damage
+from runner.campaigns.gate.candidate import regressions
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.tally import Tally
-from runner.campaigns.model import Gate, Result, Rules, Series
+from runner.campaigns.model import Candidate, Gate, Result, Rules, Series
 from runner.campaigns.statistics import median_of, quantile
 from runner.campaigns.trial_identity import Identity
 from runner.input_files import read_json
@@ -92,6 +93,8 @@ def definition(gate: Gate) -> dict[str, Any]:
         "gate": gate.name,
         **({"format": gate.format} if gate.format > 1 else {}),
         **_left_out_to_json(gate.left_out),
+        **({"candidate": asdict(gate.candidate)} if gate.candidate else {}),
+        **({"caveats": list(gate.caveats)} if gate.caveats else {}),
         "file": gate.file,
         "network": gate.network,
         "baseline": gate.baseline,
@@ -121,6 +124,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
             partial=tuple(entry.get("partial", ())),
             has_faults=bool(entry.get("has_faults", True)),
             optional=bool(entry.get("optional")),
+            is_mixed=bool(entry.get("mixed")),
         )
         for entry in data["series"]
     )
@@ -136,6 +140,8 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
         params=dict(data.get("parameters", {})),
         format=int(data.get("format", 1)),
         left_out={str(entry["scenario"]): str(entry["reason"]) for entry in data.get("left_out", ())},
+        candidate=Candidate(**data["candidate"]) if "candidate" in data else None,
+        caveats=tuple(map(str, data.get("caveats", ()))),
     )
 
 
@@ -154,6 +160,7 @@ def to_json(
         **_left_out_to_json(decision.left_out),
         **damage.to_json(results),
         **coverage.to_json(results),
+        **regressions.to_json(gate, [*results, *decision.interrupted], decision.on_previous),
         "series": [_tally_to_json(tally) for tally in decision.tallies],
         "trials": [records.to_json(r) for r in results],
         "interrupted": [records.to_json(r) for r in decision.interrupted],
@@ -202,6 +209,7 @@ def _series_to_json(series: Series) -> dict[str, Any]:
         "partial": list(series.partial),
         "has_faults": series.has_faults,
         **({"optional": True} if series.optional else {}),
+        **({"mixed": True} if series.is_mixed else {}),
     }
 
 

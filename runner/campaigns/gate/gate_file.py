@@ -24,6 +24,11 @@ import runner.predicates.predicate
 from faults.fields import NUMBER, Duration, DurationField, NamesField, Values, as_list, format_value, problem
 from runner.campaigns import network_reset
 from runner.campaigns.gate import network_support
+from runner.campaigns.gate.candidate import scope
+from runner.campaigns.gate.candidate.adaptations import Adaptation
+from runner.campaigns.gate.candidate.draft import Unadaptable, Unsupported, candidate_of
+from runner.campaigns.gate.candidate.installation import on_candidate
+from runner.campaigns.gate.candidate.shared_trials import joined, scenario_names
 from runner.campaigns.gate.never_rule import checked_predicates, windowed_predicates
 from runner.campaigns.gate.warnings import warnings
 from runner.campaigns.model import Gate, Reset, Rules, Series
@@ -161,6 +166,15 @@ class SeriesFields(Values):
     """Network file to use instead of the scenario's own."""
     name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
     """Name in reports, which must be unique in the gate. Default: the scenario's name."""
+    adapt: Annotated[
+        list[Adaptation], BeforeValidator(as_list, json_schema_input_type=Adaptation | list[Adaptation])
+    ] = Field(default_factory=list)
+    """With ``candidate``, the ways in which the gate fits the scenario to the network, in this order. The
+    standard gate's README describes them."""
+    trial: str | None = None
+    """With ``candidate``, a label for entries that share their trials: their faults follow each other, each
+    after the recovery from the last. Entries stay apart if they differ in more than their faults, such as a
+    waiver, or have a step name in common."""
 
 
 def _parse_command(value: Any) -> Any:
@@ -220,6 +234,10 @@ class GateFields(Values):
     """Description for reports."""
     network: str | None = None
     """Network file for the scenarios that do not define a network."""
+    candidate: bool = False
+    """Whether to test one release as the standard gate does: every trial begins with an upgrade to the
+    network's last version, the rules ``stops`` and ``checks`` apply, a failed scenario is repeated on the
+    previous version, and ``--jobs`` defaults to ``auto``. Needs format 2, and one network."""
     scenarios: Annotated[list[SeriesFields], Field(min_length=1)]
     """Scenarios to run."""
     baseline: str | None = None
@@ -295,6 +313,8 @@ def read_gate(
     if not (series or report.found):
         reasons = "; ".join(f"{name}: {reason}" for name, reason in reader.left_out.items())
         report.add(("scenarios",), f"the network supports none of the scenarios ({reasons})", key=True)
+    if reader.base and not report.found:
+        report.found += scope.unknown_skips(reader.base, reader.names)
     notes = tuple(dict.fromkeys(report.notes))
     _check_never(fields.rules.never, reader.scenarios, report)
     _check_covers(fields.rules.covers, report)
@@ -304,6 +324,7 @@ def read_gate(
     gate = replace(
         _build_gate(path, raw, fields, series, network_path), params=params, left_out=reader.left_out
     )
+    gate = _with_scope(gate, fields, reader)
     gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
     return LoadedGate(
         gate,
@@ -312,6 +333,21 @@ def read_gate(
         scenarios=reader.scenarios,
         missing=_reset_problems(gate, report),
         notes=notes,
+    )
+
+
+def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
+    is_standard = gate.name == scope.STANDARD
+    if reader.base is None:
+        is_copy = is_standard or any(item.sweep == "versions" for item in fields.scenarios)
+        return replace(gate, caveats=tuple(scope.spared_version(reader.scenarios) if is_copy else ()))
+    missing = scope.missing_from_copy(reader.names) if is_standard else {}
+    return replace(
+        gate,
+        candidate=candidate_of(reader.base),
+        caveats=tuple(scope.caveats(reader.base)),
+        left_out={**gate.left_out, **missing},
+        auto_jobs="parallel" not in fields.limits.model_fields_set,
     )
 
 
@@ -373,11 +409,19 @@ class _Reader:
     declared: list[str] = field(default_factory=list)
     """The parameters of all scenarios, and those that their network files use."""
     left_out: dict[str, str] = field(default_factory=dict)
+    base: Scenario | None = None
+    """With ``candidate``, the network that the scenarios share."""
+
+    @property
+    def names(self) -> list[str]:
+        """The names of the scenarios that run or are left out."""
+        return [*scenario_names(self.scenarios), *self.left_out]
 
     def series(self) -> list[Series]:
         """Return all series, with sweeps expanded in the order of their values."""
         expanded: list[Series] = []
         total, is_covered = 0, False
+        hosts: dict[str, int] = {}
         for index, item in enumerate(self._fields.scenarios):
             loc: Loc = ("scenarios", index)
             if item.instead and not (index and self._fields.scenarios[index - 1].optional):
@@ -405,7 +449,18 @@ class _Reader:
                     return expanded
                 entry_series = expand_sweep(plain_series, sweep) if sweep else [plain_series]
                 expanded += self._register_series(entry_series, scenario, loc)
+                if item.trial and not (sweep or self._report.found):
+                    self._share_trial(expanded, hosts.setdefault(item.trial, len(expanded) - 1))
         return expanded
+
+    def _share_trial(self, expanded: list[Series], host: int) -> None:
+        """Append the faults of the last series to the one at ``host``, if the result is valid."""
+        first, second = expanded[host], expanded[-1]
+        if first is second or not (both := joined(first, second, self.scenarios)):
+            return
+        if scenario := network_support.load_series(both, self._survey, allow_exec=self._allow_exec).scenario:
+            del self.scenarios[first.name], self.scenarios[expanded.pop().name]
+            expanded[host], self.scenarios[both.name] = both, scenario
 
     def _register_series(self, entry_series: Sequence[Series], scenario: Scenario, loc: Loc) -> list[Series]:
         """Record ``scenario`` in ``scenarios`` under the name of each series, and return those series.
@@ -426,8 +481,39 @@ class _Reader:
         """Return the valid series of a ``scenarios`` entry that are not left out."""
         raw = _raw_scenario(_absolute_path(self._folder, item.file))
         series = self._unloaded_series(item, raw, loc)
-        variants = self._each_version(series, raw, loc) if item.sweep == "versions" else [series]
+        if self._fields.candidate:
+            variants = self._on_candidate(series, raw, item, loc)
+        else:
+            variants = self._each_version(series, raw, loc) if item.sweep == "versions" else [series]
+            for key in item.model_fields_set & {"adapt", "trial"}:
+                self._report.add((*loc, key), f"'{key}' needs 'candidate: true' in the gate", key=True)
         return [pair for one in variants if (pair := self._load_series(one, raw, item, loc))]
+
+    def _on_candidate(
+        self, series: Series, raw: Mapping[str, Any], item: SeriesFields, loc: Loc
+    ) -> list[Series]:
+        """Return the series fitted to the network, unless it is left out or has reported errors."""
+        content = network_support.with_overrides(series, raw)
+        loaded = network_support.load_base(series, raw, self._survey)
+        if not (content and (base := loaded.scenario)):
+            problems = network_support.load_series(series, self._survey).problems or loaded.problems
+            self._report_scenario_problems(loaded.problems if content and series.network else problems, loc)
+            return []
+        self.base = self.base or base
+        if {self._fields.seatrial, base.format} != {2}:
+            self._report.add(loc, "'candidate' needs 'seatrial: 2' in the gate and in its scenarios")
+        elif candidate_of(base).versions != candidate_of(self.base).versions:
+            self._report.add(loc, "'candidate' needs the same 'versions' in every scenario: pass --network")
+        else:
+            try:
+                return [on_candidate(series, content, base, item.adapt)]
+            except Unadaptable as problem:
+                self._report.add(loc, f"{item.file} {problem}")
+            except Unsupported as reason:
+                self.left_out[series.name] = str(reason)
+                if not item.optional:
+                    self._report.add(loc, f"{item.file} cannot run: {reason}; add 'optional: true'")
+        return []
 
     def _unloaded_series(self, item: SeriesFields, raw: Mapping[str, Any], loc: Loc) -> Series:
         network_path = self._network_path(item, raw)
@@ -473,15 +559,7 @@ class _Reader:
     ) -> tuple[Scenario, Series] | None:
         """Complete a series from its scenario. Return None if it is left out, or has reported errors."""
         file, network = series.file, series.network or None
-        loaded = load(
-            Path(file),
-            params=series.params,
-            sets=[f"{name}={value}" for name, value in series.sets.items()],
-            network=network,
-            file=file,
-            survey=self._survey,
-            allow_exec=self._allow_exec,
-        )
+        loaded = network_support.load_series(series, self._survey, allow_exec=self._allow_exec)
         self._report.notes += loaded.notes
         scenario = loaded.scenario
         title = item.name or (scenario.name if scenario else series.name)
@@ -494,6 +572,10 @@ class _Reader:
             is_unversioned = item.sweep == "versions" and not series.values
             self.left_out[name] = "no running group declares 'versions'" if is_unversioned else reason
             return None
+        if loaded.problems and self._fields.candidate:  # the fitted timeline has no lines to point at
+            as_written = network_support.load_series(replace(series, sets={}), self._survey).problems
+            placed = {one.message: one for one in as_written}
+            loaded = replace(loaded, problems=[placed.get(one.message, one) for one in loaded.problems])
         if loaded.problems and item.set:
             # If the scenario loads without the entry's overrides, then they are the cause.
             given = {key: value for key, value in self._params.items() if key in series.params}
@@ -548,8 +630,7 @@ def expand_sweep(series: Series, sweep: Mapping[str, Sequence[str]]) -> list[Ser
 
 def scenario_of(series: Series) -> Scenario | None:
     """Load a series' scenario as it is now, without discovering nodes; None if it is invalid."""
-    sets = [f"{path}={value}" for path, value in series.sets.items()]
-    return load(Path(series.file), params=series.params, sets=sets, network=series.network or None).scenario
+    return network_support.load_series(series).scenario
 
 
 def network_file_of(file: str) -> str:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping, Sequence
+from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -28,19 +29,44 @@ def network_parameters(raw: Mapping[str, Any], network_path: str, names: Sequenc
     return [name for name in names if overrides.is_network_parameter(assembly, name)]
 
 
+def load_series(series: Series, survey: Discovery | None = None, *, allow_exec: bool = False) -> Loaded:
+    """Load a series' scenario."""
+    return load(
+        Path(series.file),
+        params=series.params,
+        sets=[f"{path}={value}" for path, value in series.sets.items()],
+        network=series.network or None,
+        survey=survey,
+        allow_exec=allow_exec,
+    )
+
+
 def network_of(series: Series, raw: Mapping[str, Any], survey: Discovery | None) -> Network | None:
     """Load a series' network without its timeline; None if the network is invalid."""
+    scenario = load_base(series, raw, survey).scenario
+    return scenario.network if scenario else None
+
+
+def load_base(series: Series, raw: Mapping[str, Any], survey: Discovery | None) -> Loaded:
+    """Load a series' scenario with only its network and workload."""
     kept = ("seatrial", "parameters", "network", "workload")
     sets = [f"{path}={value}" for path, value in series.sets.items() if path.split(".")[0] in kept]
-    scenario = load(
+    return load(
         {key: raw[key] for key in kept if key in raw},
         sets=[*sets, "timeline=[]"],  # with an override, unused parameters are no error
         params=series.params,
         network=series.network or None,
         file=series.file,
         survey=survey,
-    ).scenario
-    return scenario.network if scenario else None
+    )
+
+
+def with_overrides(series: Series, raw: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a scenario's content with the series' ``sets`` applied; empty if one of them is invalid."""
+    sets = [f"{path}={value}" for path, value in series.sets.items()]
+    document, folder = yaml_parser.of_data(deepcopy(raw), series.file), Path(series.file).parent
+    overrides.assemble(document, file=series.file, folder=folder, sets=sets, network=series.network or None)
+    return {} if document.problems else dict(document.data)
 
 
 def versions_of(network: Network) -> dict[str, list[str]]:

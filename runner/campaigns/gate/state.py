@@ -10,7 +10,7 @@ import json
 import math
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -56,7 +56,10 @@ def is_gate(path: Path) -> bool:
 
 def decision_of(gate: Gate, history: History, baseline: Baseline | None) -> Decision:
     """Derive a gate's decision from its trial history, for runs, resumes, reports and verification."""
-    return decide(gate, history.results, baseline, problems=history.problems, interrupted=history.interrupted)
+    decision = decide(
+        gate, history.results, baseline, problems=history.problems, interrupted=history.interrupted
+    )
+    return replace(decision, on_previous=tuple(history.on_previous))
 
 
 def load(path: Path) -> GateState:

@@ -30,6 +30,7 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
     ``scenarios`` is keyed by series. ``has_network`` is whether the file has a ``network`` key.
     """
     yield from (f"left out {name}: {reason}" for name, reason in gate.left_out.items())
+    yield from gate.caveats
     if has_network and not any(series.network for series in gate.series):
         yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"
     # ``shares`` names the existing network that the trials of a series share, if any.

@@ -49,7 +49,7 @@ Jobs = Annotated[
         "--jobs",
         metavar="N|auto",
         help=f"Number of trials to run in parallel (at most {MAX_JOBS}), or 'auto' for as many as fit on "
-        "this machine. Default: 1, or a gate's 'limits.parallel'.",
+        "this machine. Default: 1, a gate's 'limits.parallel', or 'auto' for the standard gate.",
         show_default=False,
     ),
 ]

@@ -5,7 +5,12 @@ about: >-
 source: https://etcd.io/docs/v3.4/dev-guide/api_reference_v3/ (StatusResponse), https://etcd.io/docs/v3.4/metrics/
 tried: live
 ran_against: etcd 3.4.23, 3.5.4, 3.5.16 and 3.5.30
-protocol: {quorum: 1/2, recovery: 30s, durable_height: true, blocks: on_demand}
+protocol:
+  quorum: 1/2
+  recovery: 30s
+  durable_height: true
+  blocks: on_demand
+  skip: {resync: a wiped etcd member must be removed and added again}
 observe:
   - http: /v3/maintenance/status
     post: {}

@@ -10,7 +10,7 @@ from faults.name_lists import abbreviate
 from runner.records.log_templates import log_template
 from runner.records.verdict import Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
-from runner.reports.digest import omissions
+from runner.reports.digest import candidate, omissions
 from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
 from runner.reports.digest.run import run_digest
@@ -27,6 +27,8 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
     items = [*rules, *failures] if gate["answer"] == "launch" else [*failures, *rules]
+    if "candidate" in gate:
+        items = _with_versions(items, gate)
     trials = gate["trials"]
     about = f"{sum(not _has_failed(one) for one in trials)} of {count(len(trials), 'trial')} held"
     about += "".join(f", {name}={value}" for name, value in gate.get("parameters", {}).items())
@@ -37,6 +39,15 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     ]
     items += [*omissions.incident_items(incidents), *_omitted(gate)]
     return Digest(gate["answer"], gate["gate"], about, items)
+
+
+def _with_versions(items: list[Item], gate: Record) -> list[Item]:
+    """Begin with what decided, and list the scenarios that passed in place of the rules that did."""
+    if gate["answer"] == "launch":
+        return [*candidate.passed_items(gate), *(item for item in items if item.mark is not Mark.PASSED)]
+    refusals = [item for item in items if item.mark is Mark.FAILED]
+    others = [item for item in items if item.mark not in (Mark.FAILED, Mark.PASSED)]
+    return [*refusals, *candidate.regression_items(gate), *others, *candidate.passed_items(gate)]
 
 
 def trial_name(trial: Record) -> str:
@@ -152,8 +163,11 @@ def _first(statements: Sequence[str]) -> str:
 
 
 def _omitted(gate: Record) -> Iterator[Item]:
-    for one in gate.get("left_out", ()):
-        yield Item(Mark.SKIPPED, f"left out {one['scenario']}: {one['reason']}")
+    if "candidate" in gate:
+        yield from candidate.untried_items(gate)
+    else:
+        for one in gate.get("left_out", ()):
+            yield Item(Mark.SKIPPED, f"left out {one['scenario']}: {one['reason']}")
     yield from _by_scenarios(gate, gate.get("not_checked", ()), omissions.not_checked_items)
     yield from _by_scenarios(gate, gate.get("waivers", ()), omissions.waiver_items)
     if spots := gate.get("blind_spots"):

@@ -33,7 +33,9 @@ def damage_headline(verdict: Record) -> str:
     nouns = dict.fromkeys(_DAMAGE.get(one.kind, one.kind) for one in incidents if one.is_damage)
     if verdict.get("verdict") != "held" or not nouns:
         return ""
-    return f"with unchecked damage: {', '.join(nouns)}; 'seatrial: 2' would refuse this run"
+    has_standard_checks = any(one.get("standard") for one in verdict.get("expectations", ()))
+    judge = "a gate" if has_standard_checks else "'seatrial: 2'"
+    return f"with unchecked damage: {', '.join(nouns)}; {judge} would refuse this run"
 
 
 def incident_items(incidents: Sequence[Record], label: str = "warning") -> Iterator[Item]:

@@ -135,13 +135,19 @@ def _time(row: Record, cause: Cause, verdict: Record) -> str:
     if at_s is None or row["phase"] == "after" or cause.kind != "fork":
         return ""
     begun = [
-        (one.get("ended_s") is None or at_s <= one["ended_s"], one["started_s"], fault["name"])
+        (_is_active(fault, one, at_s), one["started_s"], fault["name"])
         for fault in verdict.get("faults", ())
         for one in fault["intervals"]
         if one.get("started_s") is not None and one["started_s"] <= at_s
     ]
     is_active, _, step = max(begun, default=(False, 0.0, ""))
     return f"first seen at {at_s:.1f} s" + (f", {'during' if is_active else 'after'} {step}" if step else "")
+
+
+def _is_active(fault: Record, interval: Record, at_s: float) -> bool:
+    stays = fault["kind"] == "upgrade" and fault.get("permanent")
+    end_s = interval.get("effective_s" if stays else "ended_s")
+    return end_s is None or at_s <= end_s
 
 
 def _secondary(causes: Sequence[Cause], versions: Mapping[str, str], *, is_brief: bool) -> list[str]:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.trial_order import remaining_trials
@@ -16,6 +17,7 @@ from runner.scenario.standard_checks import deadline_of
 from tests.runner.campaigns.builders import gate, results
 
 STANDARD = Path(__file__).parents[4] / "scenarios/standard"
+RELEASED = Path(__file__).parents[3] / "released/7b8be64c/standard"
 CONFLICT = (Incident("conflict", 3.0, ("n1", "n2"), "two blocks at height 7"),)
 
 
@@ -59,19 +61,23 @@ def test_no_allowance_excuses_a_halt_under_slow_links(outcome):
     assert decide(lenient, results("s", outcome, not_checked=halt) + others).answer == "cannot tell"
 
 
-def test_each_declared_version_is_tried_and_the_leader_is_paused(tmp_path):
+def test_a_copy_of_the_released_gate_tries_each_version_and_warns_that_it_spares_them(tmp_path):
     nodes = {"count": 3, "versions": {"b": {"run": ["b"]}, "c": {"run": ["c"]}}}
-    standard = read_gate(STANDARD / "gate.yaml", network=network_file(tmp_path, nodes, observe="etcd")).gate
+    standard = read_gate(RELEASED / "gate.yaml", network=network_file(tmp_path, nodes, observe="etcd")).gate
     names = {series.name for series in standard.series}
     assert names >= {"upgrade version=b", "upgrade version=c", "pause-leader", "crash-f"}
     assert "pause-any-node" not in names
     assert not standard.left_out
+    decision = decide(standard, [one for name in names for one in results(name, "+")])
+    assert (decision.answer, decision.reasons[1:]) == ("launch", standard.caveats)
+    assert len(standard.caveats) == 1
 
 
 def test_what_the_network_cannot_support_is_left_out(tmp_path):
     standard = read_gate(STANDARD / "gate.yaml", network=network_file(tmp_path, {"count": 2})).gate
     assert set(standard.left_out) >= {"partition-f", "partition-thirds", "crash-f", "pause-leader", "upgrade"}
-    assert {series.name for series in standard.series} >= {"crash-all", "pause-any-node", "rolling-restart"}
+    names = scenario_names(series.name for series in standard.series)
+    assert set(names) >= {"crash-all", "pause-any-node", "rolling-restart"}
 
 
 def test_a_broken_network_file_is_an_error_and_no_reason_to_leave_anything_out(tmp_path):

@@ -1,0 +1,86 @@
+"""A scenario's timeline while a gate fits it to the network."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from runner.campaigns.model import Candidate
+from runner.scenario.model import Group, Network, Scenario
+
+RawStep = dict[str, Any]
+UPGRADE = "upgrade"
+"""The kind of fault, and the name of the step that installs the candidate."""
+
+
+class Unsupported(Exception):
+    """The network cannot run the scenario. The message is for the decision."""
+
+
+class Unadaptable(Exception):
+    """The scenario is at fault. The message follows the name of its file."""
+
+
+def as_text(value: Any) -> str:
+    """Format a value for an override."""
+    return json.dumps(value, ensure_ascii=False)
+
+
+def candidate_of(base: Scenario) -> Candidate:
+    """Return the release that consists of each running group's last version."""
+    groups = [group for group in base.network.groups if group.versions and not group.waits]
+    return Candidate(
+        versions={group.name: [*group.versions][-1] for group in groups},
+        previous=" and ".join(dict.fromkeys(group.version for group in groups if group.version)),
+        upgraded=[node for group in groups for node in group.members],
+        at_halt="halt" in base.resolved["network"],
+    )
+
+
+@dataclass
+class Draft:
+    """The steps and expectations as a file has them. ``base`` is the scenario with only its network."""
+
+    base: Scenario
+    candidate: Candidate
+    steps: list[RawStep]
+    expect: list[Any]
+    sets: dict[str, Any] = field(default_factory=dict)
+    """Further overrides, by path."""
+    is_mixed: bool = False
+
+    @property
+    def network(self) -> Network:
+        """The parsed network."""
+        return self.base.network
+
+    @property
+    def raw_network(self) -> Mapping[str, Any]:
+        """The network as written, with its parameters substituted."""
+        return dict(self.base.resolved["network"])
+
+    @property
+    def groups(self) -> list[Group]:
+        """The groups of nodes that run from the start."""
+        return [group for group in self.network.groups if not (group.helper or group.waits)]
+
+    @property
+    def candidates(self) -> list[Group]:
+        """Those of the ``groups`` that run the candidate."""
+        return [group for group in self.groups if group.name in self.candidate.versions] or self.groups
+
+    def step(self, *kinds: str) -> tuple[RawStep, dict[str, Any]]:
+        """Return the first step of one of these kinds, and its fault's fields. Raises Unadaptable."""
+        for step in self.steps:
+            for kind in step.keys() & kinds:
+                step[kind] = step[kind] if isinstance(step[kind], dict) else {"of": step[kind]}
+                return step, step[kind]
+        raise Unadaptable(f"has no step to adapt ({', '.join(kinds)}): change 'adapt'")
+
+    def upgrade(self, targets: list[str], version: str) -> RawStep:
+        """Return a step that upgrades nodes at once, or each at the network's planned halt."""
+        timing = dict(self.raw_network.get("halt", {}))
+        upon = {"upon": timing.pop("upon", "halt")} if timing else {}
+        return {**timing, UPGRADE: {"of": targets, "to": version, **upon}}

@@ -1,0 +1,163 @@
+"""Rewrites a series so that its faults meet the candidate. Pure.
+
+Every trial starts on the previous version and upgrades, so the candidate always has that version's data, and
+never has to start a chain from its genesis.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
+from dataclasses import replace
+from typing import Any
+
+from faults.fields import as_list
+from runner.campaigns.gate.candidate.adaptations import ADAPTATIONS, Adaptation
+from runner.campaigns.gate.candidate.draft import (
+    UPGRADE,
+    Draft,
+    RawStep,
+    Unadaptable,
+    Unsupported,
+    as_text,
+    candidate_of,
+)
+from runner.campaigns.model import Series
+from runner.scenario.model import Scenario
+from runner.scenario.observe import protocols_of
+from runner.scenario.steps import STEP_KEYS
+from runner.scenario.waivers import WHOLE_RUN
+
+ASSUMED_QUORUM = "2/3"
+_ON_LINKS = {"partition", "isolate", "link"}
+
+
+def on_candidate(
+    series: Series, raw: Mapping[str, Any], base: Scenario, adapt: Sequence[Adaptation]
+) -> Series:
+    """Return the series with the overrides that fit its scenario ``raw`` to the network of ``base``.
+
+    Raises Unsupported or Unadaptable.
+    """
+    steps, expect = raw.get("timeline"), raw.get("expect", [])
+    if not (steps and isinstance(steps, list) and isinstance(expect, list) and all(map(_is_step, steps))):
+        raise Unadaptable("needs a valid timeline with at least one step: run 'seatrial check' on it")
+    draft = Draft(base, candidate_of(base), deepcopy(steps), [*expect])
+    _require_support(draft, series.name)
+    has_upgrade = UPGRADE in draft.steps[0]
+    for name in adapt:
+        ADAPTATIONS[name](draft)
+    if draft.candidate.versions:
+        _install(draft, has_upgrade=has_upgrade)
+    if not draft.network.has_quorum:  # otherwise no quorum would owe any service during a fault
+        draft.sets["network.quorum"] = ASSUMED_QUORUM
+    _widen_waivers(draft)
+    sets = {**draft.sets, "timeline": draft.steps, **({"expect": draft.expect} if draft.expect else {})}
+    has_previous = draft.candidate.versions and not draft.candidate.at_halt
+    return replace(
+        series,
+        sets={
+            **{path: value for path, value in series.sets.items() if path.split(".")[0] not in sets},
+            **{path: as_text(value) for path, value in sets.items()},
+        },
+        is_mixed=draft.is_mixed,
+        previous_sets={"timeline": as_text([*map(_on_previous, draft.steps)])} if has_previous else {},
+    )
+
+
+def _is_step(step: Any) -> bool:
+    return (
+        isinstance(step, dict)
+        and isinstance(step.get("name", ""), str)
+        and isinstance(step.get(UPGRADE, {}), dict)
+    )
+
+
+def _require_support(draft: Draft, name: str) -> None:
+    network = draft.network
+    if reason := draft.raw_network.get("skip", {}).get(name):
+        raise Unsupported(f"skipped by the network file: {reason}")
+    for protocol in protocols_of(network.observe, network.groups).values():
+        if name in protocol.skip:
+            raise Unsupported(protocol.skip[name])
+    if UPGRADE in draft.steps[0] and not draft.candidate.versions:
+        raise Unsupported("no running group declares 'versions'")
+    if network.surveyed and sum(len(group.members) for group in draft.groups) == 1:
+        draft.steps = [step for step in draft.steps if _ON_LINKS.isdisjoint(step)]
+        if not draft.steps:
+            raise Unsupported("there is only one node")
+
+
+def _install(draft: Draft, *, has_upgrade: bool) -> None:
+    """Begin with the upgrade. It replaces the scenario's own, or else takes the first step's start time."""
+    first = draft.steps.pop(0) if has_upgrade else draft.steps[0]
+    start = {"at": first.pop("at")} if "at" in first else {}
+    roll = {"roll": first["roll"]} if has_upgrade and "roll" in first else {}
+    if draft.candidate.at_halt:
+        start = roll = {}
+    name = first.get("name", UPGRADE) if has_upgrade else UPGRADE
+    upgrades = [
+        {**draft.upgrade(targets, version), **roll, "name": f"{name}-{version}" if number else name}
+        | ({"at": name} if number and not (roll or draft.candidate.at_halt) else {} if number else start)
+        for number, (version, targets) in enumerate(_targets(draft).items())
+    ]
+    for step in draft.steps:
+        # A time counts from the steady state, and a condition may be met at once.
+        if str(step.get("at", ""))[:1].isdigit():
+            step["at"] = f"end of {upgrades[-1]['name']} + {step['at']}"
+        elif "when" in step and "at" not in step:
+            step["after_recovery"] = True
+    draft.steps = [*upgrades, *draft.steps, *(() if draft.is_mixed else _repeats_at_candidate(draft))]
+
+
+def _targets(draft: Draft) -> dict[str, list[str]]:
+    """Return the nodes or groups to upgrade to each version: all, or every other node for a mixed network."""
+    chosen = set(draft.candidate.upgraded[::2])
+    targets: dict[str, list[str]] = {}
+    for group in (group for group in draft.network.groups if group.name in draft.candidate.versions):
+        is_whole = not draft.is_mixed and (group.name != "nodes" or len(draft.network.groups) == 1)
+        nodes = [node for node in group.members if node in chosen or not draft.is_mixed]
+        if own := [group.name] if is_whole or not draft.network.surveyed else nodes:
+            targets.setdefault(draft.candidate.versions[group.name], []).extend(own)
+    return targets
+
+
+def _repeats_at_candidate(draft: Draft) -> Iterator[RawStep]:
+    """Repeat each fault whose random targets may all be in groups that the release does not change."""
+    if len(draft.candidates) == len(draft.groups):
+        return
+    targets = {"of": draft.candidate.upgraded or [*draft.candidate.versions], "pick": "any 1"}
+    for number, step in enumerate(draft.steps, 1):
+        for kind in step.keys() - STEP_KEYS - {"request"}:
+            if isinstance(fault := step[kind], dict) and "pick" in fault and "of" not in fault:
+                fields = {key: value for key, value in fault.items() if key not in ("by", "where", "but")}
+                name = f"{step.get('name', f'{kind}-{number}')}-candidate"
+                yield {kind: fields | targets, "name": name} | ({"for": step["for"]} if "for" in step else {})
+
+
+def _widen_waivers(draft: Draft) -> None:
+    """Extend the network's waivers for a step to the steps that the gate has derived from it.
+
+    A check of the whole run cannot tell steps apart, so its waiver then covers them all.
+    """
+    declared = as_list(draft.raw_network.get("waive", []))
+    waivers = deepcopy(declared)
+    names = [step["name"] for step in draft.steps if "name" in step]
+    kinds = list(dict.fromkeys(key for step in draft.steps for key in step if key not in STEP_KEYS))
+    for waiver in (waiver for waiver in waivers if "steps" in waiver):
+        own = as_list(waiver["steps"])
+        if waiver["check"] in WHOLE_RUN and {*names, *kinds}.intersection(own):
+            waiver["steps"] = kinds
+        elif derived := [name for name in names if name.startswith(tuple(f"{one}-" for one in own))]:
+            waiver["steps"] = [*own, *derived]
+    if waivers != declared:
+        draft.sets["network.waive"] = waivers
+
+
+def _on_previous(step: RawStep) -> RawStep:
+    """Replace an upgrade with a graceful restart, so that only the version differs from the failed trial."""
+    if UPGRADE not in step:
+        return step
+    timing = {key: value for key, value in step.items() if key not in (UPGRADE, "for")}
+    targets = {key: value for key, value in step[UPGRADE].items() if key not in ("to", "upon")}
+    return {**timing, "restart": {**targets, "signal": "term"}}

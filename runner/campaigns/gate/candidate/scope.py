@@ -1,0 +1,71 @@
+"""The limits of a launch that follow from the gate file and the network alone."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
+
+import yaml
+
+from runner.campaigns.gate.candidate.draft import candidate_of
+from runner.campaigns.gate.candidate.installation import ASSUMED_QUORUM
+from runner.campaigns.gate.tally import short_list
+from runner.scenario import bundled_examples, yaml_parser
+from runner.scenario.model import Scenario
+from runner.scenario.overrides import read_file
+from runner.scenario.problems import Problem, nearest_or_all
+
+STANDARD = "standard"
+
+
+def standard_gate() -> Path:
+    """Return the installed standard gate's file. Raises ExampleError."""
+    return bundled_examples.root() / STANDARD / "gate.yaml"
+
+
+def standard_scenarios() -> list[str]:
+    """Return the names of the installed standard gate's scenarios, without those that only stand in."""
+    entries = yaml.safe_load(standard_gate().read_bytes())["scenarios"]
+    return [one.get("name", Path(one["file"]).stem) for one in entries if not one.get("instead")]
+
+
+def missing_from_copy(names: Collection[str]) -> dict[str, str]:
+    """Return the scenarios that an edited or outdated copy of the standard gate lacks, with that reason."""
+    return {name: "not in this copy of the gate" for name in standard_scenarios() if name not in names}
+
+
+def unknown_skips(base: Scenario, names: Collection[str]) -> Iterator[Problem]:
+    """Report the entries of the network's ``skip`` that are neither in this gate nor in the standard one."""
+    known, file = sorted({*names, *standard_scenarios()}), base.network.file
+    for name in (name for name in base.resolved["network"].get("skip", ()) if name not in known):
+        document = yaml_parser.read(read_file(Path(file), file, []) or b"", file)
+        at = document.keys.get(("skip", name)) or document.where(("network", "skip"))
+        yield Problem(
+            file, at.line, at.column, f"the gate has no scenario '{name}'{nearest_or_all(name, known)}"
+        )
+
+
+def caveats(base: Scenario) -> Iterator[str]:
+    """Yield what a candidate's gate assumes about this network, and the parts that it never runs."""
+    groups = base.network.groups
+    if not base.network.has_quorum:
+        yield f"the network declares no 'quorum', so the gate assumes {ASSUMED_QUORUM}"
+    if earlier := list(dict.fromkeys(name for group in groups for name in [*group.versions][:-1])):
+        yield f"the candidate is the last of 'versions', so this gate never runs {short_list(earlier)}"
+    if waiting := [group.name for group in groups if group.waits]:
+        yield f"this gate never starts {short_list(waiting)}, because of 'waits'"
+
+
+def spared_version(scenarios: Mapping[str, Scenario]) -> Iterator[str]:
+    """Yield a warning if a gate without ``candidate`` has scenarios that never run the new version."""
+    sparing = {
+        name: version
+        for name, scenario in scenarios.items()
+        if (version := candidate_of(scenario).name)
+        if all(step.kind != "upgrade" for step in scenario.timeline)
+    }
+    if sparing:
+        yield (
+            f"this gate spares the new version: the faults of {short_list([*sparing])} never meet version "
+            f"'{next(iter(sparing.values()))}'; run 'seatrial gate --network FILE' without a gate file"
+        )

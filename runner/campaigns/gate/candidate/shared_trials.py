@@ -1,0 +1,55 @@
+"""Joins two series into one, which saves a start-up, an upgrade and a read-back. Pure."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from runner.campaigns.gate.candidate.draft import UPGRADE, as_text
+from runner.campaigns.model import Series
+from runner.scenario.model import Scenario
+from runner.scenario.validation import RESOLVED
+
+SEPARATOR = "+"
+
+
+def scenario_names(series: Iterable[str]) -> list[str]:
+    """Return the names of the scenarios in these series."""
+    return [name for one in series for name in one.split(SEPARATOR)]
+
+
+def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> Series | None:
+    """Return a series with the faults of both in turn; None if more than their faults differs.
+
+    So a waiver or an expectation of one scenario never reaches the faults of the other.
+    """
+    one, other = scenarios[first.name], scenarios[second.name]
+    if _conditions(one) != _conditions(other) or first.times != second.times or one.explicit:
+        return None
+    upgrades = len(_upgrades(other))
+    faults = other.resolved["timeline"][upgrades:]
+    if not faults or any("at" in step or "when" in step or UPGRADE in step for step in faults):
+        return None
+
+    def extended(sets: Mapping[str, str]) -> dict[str, str]:
+        return {**sets, "timeline": as_text([*json.loads(sets["timeline"]), *faults])} if sets else {}
+
+    limits = {"limits.lose_quorum": "true"} if other.limits.lose_quorum else {}
+    return replace(
+        first,
+        name=f"{first.name}{SEPARATOR}{second.name}",
+        sets=extended(first.sets) | limits,
+        previous_sets=extended(first.previous_sets),
+    )
+
+
+def _upgrades(scenario: Scenario) -> list[Any]:
+    return [(step[UPGRADE], step.get("roll")) for step in scenario.resolved["timeline"] if UPGRADE in step]
+
+
+def _conditions(scenario: Scenario) -> tuple[Any, ...]:
+    own = ("name", "about", "timeline", "limits", RESOLVED)
+    sections = {key: value for key, value in scenario.resolved.items() if key not in own}
+    return sections, scenario.limits.model_copy(update={"lose_quorum": True}), _upgrades(scenario)

@@ -1,0 +1,50 @@
+"""Says what the running trials of a gate are doing, from the new lines of their journals."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from runner.campaigns.model import GateTrial
+from runner.records.run_directory import RunDirectory
+
+EVERY_S = 20.0
+_EVENT = re.compile(rb'"event": ?"(steady|step|heal)"')
+
+
+@dataclass
+class _Position:
+    offset: int = 0
+    phase: str = "starting"
+
+    def advance(self, run: Path) -> str:
+        with suppress(OSError, ValueError, LookupError), RunDirectory(run).journal.open("rb") as journal:
+            journal.seek(self.offset)
+            while (line := journal.readline()).endswith(b"\n"):
+                self.offset += len(line)
+                if match := _EVENT.search(line, 0, 120):
+                    self.phase = (
+                        "final checks" if match[1] == b"heal" else json.loads(line).get("step", "steady")
+                    )
+        return self.phase
+
+
+class TrialProgress:
+    """One line on all running trials, at most every ``EVERY_S``."""
+
+    def __init__(self) -> None:
+        self._due_s = EVERY_S
+        self._positions: dict[Path, _Position] = {}
+
+    def line(self, elapsed_s: float, runs: Mapping[GateTrial, Path]) -> str:
+        """Return each trial's latest step, or an empty string if no line is due."""
+        if elapsed_s < self._due_s or not runs:
+            return ""
+        self._due_s = elapsed_s + EVERY_S
+        self._positions = {run: self._positions.get(run) or _Position() for run in runs.values()}
+        phases = (f"{trial.series} ({self._positions[run].advance(run)})" for trial, run in runs.items())
+        return f"{elapsed_s // 60:.0f}:{int(elapsed_s % 60):02}  running {', '.join(phases)}"

@@ -1,0 +1,58 @@
+"""The items that say which version met which faults, and whether a failure is new."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from runner.reports.digest.model import Item, Mark, Record
+
+_BEYOND_THE_GATE = ("Byzantine nodes", "failing disks", "long runs")
+_COMPARISONS = {
+    "new": "the failure is new: {previous} passed {scenarios} in one repeat",
+    "same": "the failure is not new: {previous} also failed {scenarios}",
+    "different": "the failure may be new: {previous} failed {scenarios} in another way",
+    "unknown": "whether the failure is new is unknown: {previous} has no result for {scenarios}",
+}
+
+
+def _previous(candidate: Record) -> str:
+    return f"version {candidate['previous']}" if candidate["previous"] else "the previous version"
+
+
+def regression_items(gate: Record) -> Iterator[Item]:
+    """Say how the previous version did in the failed scenarios."""
+    for comparison, template in _COMPARISONS.items():
+        if names := [one["scenario"] for one in gate.get("regressions", ()) if one["failure"] == comparison]:
+            text = template.format(previous=_previous(gate["candidate"]), scenarios=", ".join(names))
+            yield Item(Mark.NOTE, text + ", because it stops at the halt" * gate["candidate"]["at_halt"])
+
+
+def passed_items(gate: Record) -> Iterator[Item]:
+    """List the scenarios that held without damage, by the versions that ran in them."""
+    candidate, failed = gate["candidate"], {one["series"] for one in gate["trials"] if one.get("damaged")}
+    name, previous = " and ".join(dict.fromkeys(candidate["versions"].values())), _previous(candidate)
+    subjects = {
+        False: f"version {name}, on data from {previous}" if name else "the only version",
+        True: f"version {name} beside {previous}",
+    }
+    held = [
+        one for one in gate["series"] if one["held"] and not one["violated"] and one["name"] not in failed
+    ]
+    for is_mixed, subject in subjects.items():
+        if names := [one["name"] for one in held if one.get("mixed", False) == is_mixed]:
+            yield Item(Mark.PASSED, f"{subject}: {', '.join(names).replace('+', ', ')}")
+
+
+def untried_items(gate: Record) -> Iterator[Item]:
+    """List the scenarios that were left out, and for a launch what the standard gate never does."""
+    by_reason: dict[str, list[str]] = {}
+    for one in gate.get("left_out", ()):
+        by_reason.setdefault(one["reason"], []).append(one["scenario"])
+    parts = [f"{', '.join(names)} ({reason})" for reason, names in by_reason.items()]
+    if (gate["gate"], gate["answer"]) == ("standard", "launch"):
+        with_versions = (
+            ("a downgrade", "a new chain on the candidate") if gate["candidate"]["versions"] else ()
+        )
+        parts.append(", ".join((*with_versions, *_BEYOND_THE_GATE)))
+    if parts:
+        yield Item(Mark.SKIPPED, f"never tried: {'; '.join(parts)}")

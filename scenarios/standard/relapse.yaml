@@ -1,0 +1,11 @@
+seatrial: 2
+name: relapse
+about: Crash a node and split the network. Then keep watching for a whole deadline.
+network: network.yaml
+limits: {lose_quorum: true}
+timeline:
+  - {for: 3s, kill: {pick: any 1}, name: crash}
+  - {for: 1 failover, partition: {shape: halves, by: stake}, name: split}
+expect:
+  # The standard checks apply for as long as this keeps the trial running.
+  - {after: faults, within: 1 deadline, hold: 8s, that: up, name: watch}

@@ -1,0 +1,204 @@
+"""On any network, the standard gate's faults meet the candidate, and its decision says what they covered."""
+
+import json
+import random
+import shutil
+from dataclasses import replace
+
+import pytest
+
+from runner.campaigns.gate import folder
+from runner.campaigns.gate.candidate.regressions import compare
+from runner.campaigns.gate.candidate.scope import standard_gate, standard_scenarios
+from runner.campaigns.gate.candidate.shared_trials import scenario_names
+from runner.campaigns.gate.decision import decide
+from runner.campaigns.gate.gate_file import read_gate, scenario_of
+from runner.campaigns.model import Candidate, GateTrial
+from runner.campaigns.scheduler import early_end
+from runner.networks.drivers import nodes_of
+from runner.plan import planner
+from runner.records.blind_spots import Incident
+from runner.records.standard_checks import NotChecked
+from runner.records.stops import StopVerdict
+from runner.reports.gate import render_text
+from runner.scenario.standard_checks import standard_checks
+from tests.runner.campaigns.builders import gate, results
+
+VERSIONS = {"version": "old", "versions": {"new": {"run": ["new", "$data"]}}}
+NODES = {"count": 4, "run": ["old", "$data"], **VERSIONS}
+HALT = {"when": {"log": "NEEDED"}, "within": "2m"}
+OPERATIONS = {
+    "exit": {"http": "/exit", "ports": {"api": 80}, "stake": 0, "undo": "enter"},
+    "enter": {"http": "/enter", "ports": {"api": 80}, "stake": 1},
+}
+CANDIDATE = Candidate({"nodes": "new"}, "old", ["n1"])
+
+
+def read(tmp_path, file=None, **keys):
+    network = {"driver": "local", "observe": "cometbft", "nodes": NODES, **keys}
+    (tmp_path / "network.yaml").write_text(json.dumps({k: v for k, v in network.items() if v}, indent=1))
+    return read_gate(file or standard_gate(), network=tmp_path / "network.yaml")
+
+
+def only(tmp_path, *names):
+    file = shutil.copytree(standard_gate().parent, tmp_path / "copy") / "gate.yaml"
+    lines = file.read_text().splitlines(keepends=True)
+    file.write_text("".join(one for one in lines if "file:" not in one or any(n in one for n in names)))
+    return file
+
+
+def occurrences(scenario, seed):
+    """Plan every step, as a run does when the one before it has ended."""
+    nodes = nodes_of(scenario.network)
+    facts = {node.name: {"proposes": node is nodes[0]} for node in nodes}
+    plan = planner.make(scenario, nodes, seed)
+    for number, step in enumerate(scenario.timeline, 1):
+        if step.name in plan.open_steps:
+            plan = planner.activate(plan, step.name, 1000.0 * number, facts=facts)
+    return sorted(plan.occurrences, key=lambda one: one.start_s)
+
+
+def generated_groups(rng):
+    groups = [{"group": "voters", "names": "v", "count": rng.choice([4, 5, 7]), "run": ["old", "$data"]}]
+    for name in rng.sample(["full", "boot"], rng.randrange(3)):
+        groups.append({**groups[0], "group": name, "names": name, "count": rng.randint(1, 3), "stake": 0})
+    for group in rng.sample(groups, rng.randint(1, len(groups))):
+        group["versions"] = {name: {"run": [name]} for name in rng.sample(["a", "b", "c"], rng.randint(1, 2))}
+    return groups
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
+    groups = generated_groups(random.Random(seed))
+    loaded = read(tmp_path, nodes=groups, units={"epoch": "20s"})
+    wanted = {
+        f"{group['names']}{number + 1}": [*group["versions"]][-1]
+        for group in groups
+        for number in range(group["count"] if "versions" in group else 0)
+    }
+    assert set(loaded.gate.left_out) == {"replace-containers", "membership"}
+    for series in loaded.gate.series:
+        scenario, running, met = loaded.scenarios[series.name], {}, {}
+        for one in occurrences(scenario, seed):
+            if one.fault.kind == "upgrade":
+                assert not met
+                running |= dict.fromkeys(one.chosen.targets, one.fault.to)
+            else:
+                met.setdefault(one.fault.kind, set()).update(running.keys() & one.chosen.targets)
+        assert running.items() <= wanted.items()
+        assert 0 < len(running) < len(nodes_of(scenario.network)) if series.is_mixed else running == wanted
+        assert all(met.values()), series.name
+        previous = scenario_of(replace(series, sets={**series.sets, **series.previous_sets}))
+        kinds = [step.kind.replace("upgrade", "restart") for step in scenario.timeline]
+        assert [step.kind for step in previous.timeline] == kinds
+
+
+def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
+    loaded = read(
+        tmp_path, units={"epoch": "20s"}, operations=OPERATIONS, workload={"send": "cometbft", "rate": "5/s"}
+    )
+    assert set(standard_scenarios()) - set(scenario_names(loaded.scenarios)) == {"replace-containers"}
+    for name in ("pause-leader", "crash-f", "membership", "epoch"):
+        _, first, others = occurrences(loaded.scenarios[name], 1)
+        assert set(first.chosen.targets).isdisjoint(others.chosen.targets)
+    assert occurrences(loaded.scenarios["pause-leader"], 1)[1].chosen.targets == ("n1",)
+    assert loaded.scenarios["membership"].timeline[1].fault.operation == "exit"
+    assert loaded.scenarios["resync"].workload[0].to.of == ("n1", "n2", "n3")
+    assert loaded.scenarios["relapse"].explicit[-1].that.predicate.rate > 1 / 3
+    assert early_end(loaded.gate, loaded.gate.series[0], GateTrial("s", 1), whole=True) == "violated"
+    assert loaded.gate.auto_jobs
+
+    trials = [one for series in loaded.gate.series for one in results(series.name, "+")]
+    data = folder.to_json(loaded.gate, decide(loaded.gate, trials), trials, is_over=True)
+    text = render_text(data, directory="runs")
+    assert data["answer"] == "launch"
+    assert [one["name"] for one in data["series"] if one.get("mixed")] == ["mixed-crash+mixed-partition"]
+    assert all(name in text for name in standard_scenarios())
+    assert text.count("\n") < 15
+    assert folder.gate_of(json.loads(json.dumps(data))).candidate == loaded.gate.candidate
+
+
+def test_a_planned_halt_is_the_only_way_to_the_candidate(tmp_path):
+    loaded = read(tmp_path, halt=HALT | {"upon": "exit"})
+    assert {"mixed-crash", "mixed-partition"} <= set(loaded.gate.left_out)
+    assert {one.timeline[0].fault.upon for one in loaded.scenarios.values()} == {"exit"}
+    assert not any(series.previous_sets for series in loaded.gate.series)
+    upgrades = [step.fault for step in loaded.scenarios["resync"].timeline if step.kind == "upgrade"]
+    assert [(one.to, one.upon) for one in upgrades] == [("new", "exit"), ("old", None), ("new", "exit")]
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"halt": {"within": "2m"}},
+        {"halt": HALT | {"when": "hieght > 3"}},
+        {"halt": HALT, "nodes": {"count": 4, "run": ["old"]}},
+        {"skip": {"resink": "why"}},
+        {"skip": ["resync"]},
+    ],
+)
+def test_a_mistake_in_the_gate_settings_is_one_error_in_the_network_file(tmp_path, keys):
+    (problem,) = set(read(tmp_path, only(tmp_path, "crash-all"), **keys).problems)
+    assert (problem.file, problem.line > 1) == (str(tmp_path / "network.yaml"), True)
+
+
+def test_skipped_and_deleted_scenarios_are_listed(tmp_path):
+    file = only(tmp_path, "crash-all", "resync", "slow-links")
+    loaded = read(tmp_path, file, observe="etcd", skip={"slow-links": "by design"})
+    assert set(standard_scenarios()) - set(loaded.gate.left_out) == set(loaded.scenarios) == {"crash-all"}
+
+
+def test_a_waiver_of_one_fault_does_not_reach_the_next_scenario(tmp_path):
+    waiver = {"check": "no_conflict", "steps": "blackout", "reason": "by design"}
+    loaded = read(tmp_path, only(tmp_path, "outages"), waive=waiver)
+    checked = {
+        name: any(e.name == "no conflict" for e in one.expect) for name, one in loaded.scenarios.items()
+    }
+    assert checked == {"crash-all": False, "crash-f-plus-one": True}
+
+
+def test_availability_is_checked_with_the_default_quorum(tmp_path):
+    observe = {"http": "/", "ports": {"api": 80}, "facts": {"height": "height"}}
+    loaded = read(tmp_path, only(tmp_path, "crash-f.yaml"), observe=observe)
+    assert "available" not in {one.check for one in standard_checks(loaded.scenarios["crash-f"]).not_checked}
+    assert len(loaded.gate.caveats) == 1
+
+
+def test_a_mistake_in_a_copied_scenario_is_reported_at_its_line(tmp_path):
+    file = only(tmp_path, "crash-all")
+    scenario = file.with_name("crash-all.yaml")
+    scenario.write_text(scenario.read_text().replace("kill:", "kil:"))
+    assert [(one.file, one.line) for one in read(tmp_path, file).problems] == [(str(scenario), 7)]
+
+
+@pytest.mark.parametrize(
+    ("node", "version", "answer"),
+    [("n1", "new", "do not launch"), ("n1", "old", "launch"), ("unchanged", "", "do not launch")],
+)
+def test_a_candidate_that_outlasts_its_stop_timeout_is_refused(node, version, answer):
+    stop = StopVerdict(node, 1.0, 2.0, 2.0, -9, True, "forced", overdue=True, version=version)
+    trials = [*results("s", "?", overdue_stops=(stop,)), *results("s", "+", first=2)]
+    assert decide(gate("s", format=2, inconclusive=2, candidate=CANDIDATE), trials).answer == answer
+
+
+def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial():
+    trials = results("a", "+", switched_off=(NotChecked("progress", "idle"),))
+    decision = decide(gate("a", "b", format=2, candidate=CANDIDATE), trials)
+    assert (decision.answer, decision.is_settled) == ("cannot tell", True)
+    assert decide(gate("a", format=2, candidate=CANDIDATE), trials).answer == "cannot tell"
+    assert decide(gate("a", format=2), trials).answer == "launch"
+
+
+@pytest.mark.parametrize(
+    ("mark", "checks", "damage", "comparison"),
+    [
+        ("+", set(), (), "new"),
+        ("?", set(), (), "unknown"),
+        ("-", {"agree"}, (), "same"),
+        ("-", {"up"}, (), "different"),
+        ("-", {"agree"}, (Incident("conflict", 1.0, (), ""),), "different"),
+    ],
+)
+def test_a_failure_is_compared_with_the_previous_version(mark, checks, damage, comparison):
+    (failure,) = results("s", "-", failed_checks={"agree"}, damage=damage)
+    assert compare(failure, *results("s", mark, failed_checks=checks)) == comparison

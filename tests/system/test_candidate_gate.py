@@ -1,0 +1,27 @@
+"""The standard gate refuses a defect of the new version, and shows that the previous one lacks it."""
+
+import json
+
+import pytest
+
+from tests.system.conftest import seatrial
+
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.core]
+
+
+def test_a_refusal_is_repeated_once_on_the_previous_version(tmp_path):
+    nodes = {"count": 4, "use": "devnet", "layer": "300ms", "versions": {"v2": {"bugs": "loses-its-disk"}}}
+    skip = {"partition-halves": "slow", "partition-thirds": "slow", "crash-f-plus-one": "slow"}
+    (network := tmp_path / "network.yaml").write_text(
+        json.dumps({"driver": "local", "nodes": nodes, "skip": skip})
+    )
+    options = "--out", str(tmp_path / "runs"), "--jobs", "1", "--json"
+    ended = seatrial("gate", "--network", str(network), *options, within_s=200)
+    assert ended.code == 1, str(ended)
+    assert [(one["scenario"], one["failure"]) for one in ended.verdict["regressions"]] == [
+        ("crash-all", "new")
+    ]
+    assert [one["verdict"] for one in ended.verdict["trials"]] == ["violated"]
+    (folder,) = (tmp_path / "runs").glob("*-standard")
+    assert seatrial("gate", str(folder), "--json").verdict["regressions"] == ended.verdict["regressions"]
+    assert seatrial("verify", str(folder)).code == 0
