@@ -212,7 +212,7 @@ def again(
     if problems:
         raise PlanError(problems)
     new_warnings = tuple(
-        warning for warning in warnings.plan_warnings(solved, activate) if warning not in plan.warnings
+        warning for warning in warnings.plan_warnings(solved) if warning not in plan.warnings
     )
     return replace(solved, warnings=plan.warnings + new_warnings)
 
