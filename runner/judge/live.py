@@ -100,12 +100,13 @@ class _Streak:
     since: float | None = None
     last: Finding = NOTHING_SEEN
     broken_at: float = -inf
+    unmet: Finding = NOTHING_SEEN
 
     def feed(self, t: float, finding: Finding) -> None:
         """Record a result. Anything but held ends the streak."""
         self.last = finding
         if finding.answer is not Answer.HELD:
-            self.since, self.broken_at = None, t
+            self.since, self.broken_at, self.unmet = None, t, finding
         elif self.since is None:
             self.since = t
 
@@ -357,10 +358,10 @@ class LiveJudge:
             return SteadyStatus(reached=True)
         deadline = (self.history.first_sample or now) + within_s
         if now > deadline and (streak.since is None or streak.since > deadline):
-            reason = f"{expectation.name}: not met within {within_s:g} s: {streak.last.reason}"
+            reason = f"{expectation.name}: not met within {within_s:g} s: {streak.unmet.reason}"
             if expectation.standard:
                 reason = (
-                    f"the standard checks were not met within {within_s:g} s: {streak.last.reason}; if that "
+                    f"the standard checks were not met within {within_s:g} s: {streak.unmet.reason}; if that "
                     "is normal for this network, raise 'recovery', or add the check to 'waive'"
                 )
             return SteadyStatus(reached=False, failed=True, reason=reason)
@@ -488,7 +489,7 @@ class LiveJudge:
         derived = self._derivation.update(view, all_respond=self.all_respond)
         if derived != self.scenario.derived:
             if replace(derived, pause_s=0.0) != replace(self.scenario.derived, pause_s=0.0):
-                self._before_streaks.pop(STEADY, None)
+                self._before_streaks[STEADY] = _Streak(unmet=self._before_streaks[STEADY].unmet)
             self.scenario = bind(self.scenario, derived)
 
     def _evaluate_before(self, snapshot: Snapshot) -> None:
