@@ -4,4 +4,4 @@ about: Kill just enough nodes to halt the network. They must rejoin the survivor
 network: network.yaml
 limits: {lose_quorum: true}
 timeline:
-  - {for: 1.5 failovers, kill: {pick: f+1, by: stake}, name: crash}
+  - {for: 1.5 failovers, kill: {pick: f+1, by: stake}, name: crash-f-plus-one}

@@ -3,12 +3,12 @@ gate: standard
 about: The life of a node, on the release that you want to launch. Name your network with --network FILE.
 candidate: true
 scenarios:  # those that refuse most often come first
+  - {file: pause.yaml, optional: true, name: pause-leader, adapt: [leader, relay]}
+  - {file: pause.yaml, optional: true, name: pause-any-node, adapt: relay, instead: true}
   - {file: partition-halves.yaml, optional: true, trial: partitions}
   - {file: partition-thirds.yaml, optional: true, trial: partitions}
   - {file: crash-all.yaml, optional: true, trial: outages}
   - {file: crash-f-plus-one.yaml, optional: true, trial: outages}
-  - {file: pause.yaml, optional: true, name: pause-leader, adapt: [leader, relay]}
-  - {file: pause.yaml, optional: true, name: pause-any-node, adapt: relay, instead: true}
   - {file: relapse.yaml, optional: true, adapt: pace}
   - {file: restart-all.yaml, optional: true, trial: restarts}
   - {file: rolling-restart.yaml, optional: true, trial: restarts}

@@ -26,7 +26,7 @@ _FAILURES = (Mark.FAILED, Mark.UNKNOWN)
 def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
-    items = [*rules, *failures] if gate["answer"] == "launch" else [*failures, *rules]
+    items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
         items = _with_versions(items, gate)
     trials = gate["trials"]
@@ -41,8 +41,13 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     return Digest(gate["answer"], gate["gate"], about, items)
 
 
+def _lacks_checks(gate: Record) -> bool:
+    return gate["answer"] == "cannot tell" and any(one["rule"] == "checks" for one in gate.get("rules", ()))
+
+
 def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     """Begin with what decided, and list the scenarios that passed in place of the rules that did."""
+    items = [replace(item, source="") for item in items]  # the gate has rewritten and joined the files
     if gate["answer"] == "launch":
         return [*candidate.passed_items(gate), *(item for item in items if item.mark is not Mark.PASSED)]
     refusals = [item for item in items if item.mark is Mark.FAILED]
@@ -145,6 +150,8 @@ def _rules(gate: Record) -> Iterator[Item]:
 def _new_evidence(rule: Record, gate: Record) -> list[str]:
     """Return a rule's evidence, without what the items of the failed trials have shown."""
     if (rule["rule"], rule["status"], gate["pass"]["held"]) == ("held", "failed", "1"):
+        return []
+    if rule["rule"] == "held" and _lacks_checks(gate):
         return []
     evidence = list(rule["evidence"])
     for trial in filter(_has_failed, gate["trials"]):

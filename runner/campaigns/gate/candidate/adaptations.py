@@ -14,7 +14,7 @@ from faults.fields import Targets, has_selector
 from faults.node_pool import Pool
 from faults.quorum import tolerated
 from faults.select import select
-from runner.campaigns.gate.candidate.draft import UPGRADE, Draft, Unsupported
+from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, Unsupported
 from runner.networks.drivers import driver_keys, is_disposable, nodes_of
 from runner.scenario.model import Group
 from runner.scenario.observe import facts_of, protocols_of, queries_of
@@ -79,6 +79,8 @@ def _mixed(draft: Draft) -> None:
     draft.step(UPGRADE)
     if draft.candidate.at_halt:
         raise Unsupported("all nodes change their version at the halt")
+    if draft.is_single_node:
+        raise Unsupported(SINGLE_NODE)
     draft.is_mixed = True
 
 
@@ -96,8 +98,8 @@ def _resync(draft: Draft) -> None:
     step, fault = draft.step("kill")
     if not draft.network.surveyed:
         return
-    if sum(len(group.members) for group in draft.groups) < 2:
-        raise Unsupported("there is only one node")
+    if draft.is_single_node:
+        raise Unsupported(SINGLE_NODE)
     stakes = {node.name: node.stake for node in nodes_of(draft.network)}
     nodes = [(node, group) for group in draft.candidates for node in group.members]
     node, group = min(reversed(nodes), key=lambda pair: (_is_set_up_later(draft, *pair), stakes[pair[0]]))

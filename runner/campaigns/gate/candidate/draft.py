@@ -11,6 +11,7 @@ from runner.campaigns.model import Candidate
 from runner.scenario.model import Group, Network, Scenario
 
 RawStep = dict[str, Any]
+SINGLE_NODE = "there is only one node"
 UPGRADE = "upgrade"
 """The kind of fault, and the name of the step that installs the candidate."""
 
@@ -70,6 +71,11 @@ class Draft:
     def candidates(self) -> list[Group]:
         """Those of the ``groups`` that run the candidate."""
         return [group for group in self.groups if group.name in self.candidate.versions] or self.groups
+
+    @property
+    def is_single_node(self) -> bool:
+        """Whether the network is known to have no second node."""
+        return self.network.surveyed and sum(len(group.members) for group in self.groups) == 1
 
     def step(self, *kinds: str) -> tuple[RawStep, dict[str, Any]]:
         """Return the first step of one of these kinds, and its fault's fields. Raises Unadaptable."""

@@ -14,6 +14,7 @@ from typing import Any
 from faults.fields import as_list
 from runner.campaigns.gate.candidate.adaptations import ADAPTATIONS, Adaptation
 from runner.campaigns.gate.candidate.draft import (
+    SINGLE_NODE,
     UPGRADE,
     Draft,
     RawStep,
@@ -82,10 +83,10 @@ def _require_support(draft: Draft, name: str) -> None:
             raise Unsupported(protocol.skip[name])
     if UPGRADE in draft.steps[0] and not draft.candidate.versions:
         raise Unsupported("no running group declares 'versions'")
-    if network.surveyed and sum(len(group.members) for group in draft.groups) == 1:
+    if draft.is_single_node:
         draft.steps = [step for step in draft.steps if _ON_LINKS.isdisjoint(step)]
         if not draft.steps:
-            raise Unsupported("there is only one node")
+            raise Unsupported(SINGLE_NODE)
 
 
 def _install(draft: Draft, *, has_upgrade: bool) -> None:

@@ -93,6 +93,23 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
         assert [step.kind for step in previous.timeline] == kinds
 
 
+@pytest.mark.parametrize(
+    "nodes",
+    [
+        NODES | {"count": 1},
+        NODES | {"count": 2},
+        NODES | {"stake": [70, 10, 10, 10]},
+        [NODES | {"group": "main"}, {"group": "proxy", "helper": True, "run": ["proxy"]}],
+        [NODES | {"group": "main"}, NODES | {"group": "late", "names": "late", "waits": True}],
+    ],
+)
+def test_every_scenario_that_an_unusual_network_keeps_can_be_planned(tmp_path, nodes):
+    loaded = read(tmp_path, nodes=nodes)
+    assert {"crash-all", "relapse", "upgrade"} <= set(scenario_names(loaded.scenarios))
+    for scenario in loaded.scenarios.values():
+        assert len(occurrences(scenario, 1)) == len(scenario.timeline)
+
+
 def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
     loaded = read(
         tmp_path, units={"epoch": "20s"}, operations=OPERATIONS, workload={"send": "cometbft", "rate": "5/s"}
