@@ -112,16 +112,16 @@ def topics_page(title: str, about: str, *kinds: str) -> str:
 
 def gates() -> str:
     """Build the page of the keys of a gate file."""
-    from runner.campaigns.gate import gate_file
+    from runner.campaigns.gate import gate_fields
     from runner.scenario.docstrings import docstring
     from runner.scenario.field_table import field_rows
 
     models: dict[str, Any] = {
-        "gate": gate_file.GateFields,
-        "scenarios": gate_file.SeriesFields,
-        "pass": gate_file.RuleFields,
-        "reset": gate_file.ResetFields,
-        "limits": gate_file.LimitFields,
+        "gate": gate_fields.GateFields,
+        "scenarios": gate_fields.SeriesFields,
+        "pass": gate_fields.RuleFields,
+        "reset": gate_fields.ResetFields,
+        "limits": gate_fields.LimitFields,
     }
     names = {model.__name__: topic for topic, model in models.items()}
     entries = (

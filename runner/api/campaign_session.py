@@ -105,6 +105,8 @@ class Session:
             )
             return default
         kinds = {name: repr((one.network, one.workload)) for name, one in by_series.items()}
+        if prefers_auto:  # a candidate's scenarios differ at most in the recipients of their workloads
+            kinds = {name: repr(one.network.groups) for name, one in by_series.items()}
         containers = any(network.driver == "docker" for network in networks)
         self._auto = AutoJobs(kinds, containers=containers, note=self.note)
         return self._auto.ceiling

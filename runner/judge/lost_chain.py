@@ -49,7 +49,7 @@ def _loss(memory: FactHistory, start: float, end: float) -> str:
     grew_s = _reached(heights, top, -inf, start) - _reached(heights, low + 1, -inf, start)
     regrew_s = _reached(heights, top, fell_at, end) - _reached(heights, low + 1, fell_at, end)
     is_lost = REPLAY_SPEED * regrew_s > grew_s > 0 or _is_replaced(memory, kept, start, end)
-    return f"every node fell from height {height:.15g} to {low:.15g} or less" if is_lost else ""
+    return f"every node fell from height {height:.15g} to at most {low:.15g}" if is_lost else ""
 
 
 def _reports(series: Series[float], start: float, end: float) -> Iterator[tuple[float, float]]:

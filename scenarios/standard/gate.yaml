@@ -10,8 +10,8 @@ scenarios:  # those that refuse most often come first
   - {file: crash-all.yaml, optional: true, trial: outages}
   - {file: crash-f-plus-one.yaml, optional: true, trial: outages}
   - {file: relapse.yaml, optional: true, adapt: pace}
-  - {file: restart-all.yaml, optional: true, trial: restarts}
   - {file: rolling-restart.yaml, optional: true, trial: restarts}
+  - {file: restart-all.yaml, optional: true, trial: restarts}
   - {file: isolate.yaml, optional: true, name: isolate-each-group, adapt: groups, trial: minorities}
   - {file: isolate.yaml, optional: true, name: isolate-leader, adapt: leader, trial: minorities}
   - {file: partition-f.yaml, optional: true, adapt: relay, trial: minorities}

@@ -1,6 +1,8 @@
 # The built-in test network. Pass your own with --network.
 driver: local
-nodes: {count: 4, use: devnet, layer: 500ms, versions: {v2: {}}}
+nodes:
+  - {group: boot, use: devnet, layer: 500ms, versions: {v2: {}}}
+  - {group: miners, names: m, count: 3, use: devnet, layer: 500ms, versions: {v2: {}}}
 units: {epoch: 16 layers}
 workload:
   send: transactions

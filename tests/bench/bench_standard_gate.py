@@ -18,18 +18,20 @@ from pathlib import Path
 import yaml
 
 import seatrial
+from faults.fields import as_list
 from runner.devnet import bugs
 
 SCENARIOS = Path(__file__).resolve().parents[2] / "scenarios"
 
 
-def measure(name: str, out: Path, params: dict[str, str], nodes: int) -> tuple[str, float]:
+def measure(name: str, out: Path, params: dict[str, str], scale: int) -> tuple[str, float]:
     """Print and return the decision and the duration of one gate."""
     source = "etcd/release-network.yaml" if name == "etcd" else "standard/network.yaml"
     network = yaml.safe_load((SCENARIOS / source).read_text())
-    network["nodes"] |= {"count": nodes} if nodes else {}
-    if name not in ("etcd", "healthy"):
-        network["nodes"]["versions"]["v2"] = {"bugs": [name]}
+    groups = as_list(network["nodes"])
+    groups[-1]["count"] *= scale
+    for group in groups if name not in ("etcd", "healthy") else ():
+        group["versions"]["v2"] = {"bugs": [name]}
     (file := out / f"{name}.yaml").write_text(yaml.safe_dump(network, sort_keys=False))
     began, before = time.monotonic(), sum(os.times()[:4])
     gate = seatrial.gate(network=file, params=params if name == "etcd" else {}, out=out, progress=False)
@@ -50,13 +52,13 @@ def main() -> None:
     parser.add_argument("names", nargs="*", default=["etcd"])
     parser.add_argument("--old", default="etcd-3.5.30")
     parser.add_argument("--new", default="etcd-3.6.18")
-    parser.add_argument("--nodes", type=int, default=0)
+    parser.add_argument("--scale", type=int, default=1, help="a factor on the number of nodes")
     parser.add_argument("--out", type=Path, help="an existing folder in which to keep the gates")
     args = parser.parse_args()
     names = [one for name in args.names for one in (bugs.catalogue() if name == "bugs" else [name])]
     params = {"old": args.old, "new": args.new}
     with tempfile.TemporaryDirectory() as folder:
-        results = [measure(name, args.out or Path(folder), params, args.nodes) for name in names]
+        results = [measure(name, args.out or Path(folder), params, args.scale) for name in names]
     if refusals := [took_s for decision, took_s in results if decision == "do not launch"]:
         print(
             f"{len(refusals)} of {len(results)} refused, in a median of {statistics.median(refusals):.0f} s"

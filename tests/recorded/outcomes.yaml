@@ -82,6 +82,14 @@
   [{verdict: violated, violated: [always]}]
 "networks/test_spacemesh.py::test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery":
   [{verdict: violated, violated: [always, always 2]}]
+"recorded/candidates::cosmos-resync-across-a-halt":
+  [{verdict: held}]
+"recorded/candidates::etcd-in-replaced-containers":
+  [{verdict: held}]
+"recorded/candidates::etcd-outside-its-volume":
+  [{verdict: violated, violated: [no rollback], unknown: [full recovery (restart-all), no lost write, no stale read], unverified: [restart-all]}]
+"recorded/candidates::monero-without-its-chain":
+  [{verdict: held}]
 "recorded/runs::network-hangs-after-the-heal":
   [{verdict: violated, violated: [after split]}]
 "recorded/runs::rejects-and-shaped-ports":

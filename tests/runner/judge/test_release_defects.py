@@ -8,6 +8,7 @@ from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, names
 from tests.builders.workload_events import Load
+from tests.recorded import store
 
 NODES = names(3)
 STOP, START, END = 30.0, 32.0, 50.0
@@ -107,3 +108,8 @@ def test_a_forced_stop_is_overdue_if_its_timeout_was_declared_and_the_host_ran(t
     nodes = {"count": 3, "run": ["node"], "version": "v1", "stop": {"timeout": timeout} if timeout else {}}
     (stop,) = judged(journal, {"height": "height"}, nodes=nodes).stops
     assert (stop.overdue, stop.version) == (overdue, "v1")
+
+
+def test_real_monero_nodes_that_start_with_an_empty_chain_have_lost_it():
+    verdict = store.judged(store.files_of("recorded/candidates::monero-without-its-chain", 0))
+    assert [(one["kind"], len(one["nodes"])) for one in verdict["incidents"]] == [("rollback", 4)]

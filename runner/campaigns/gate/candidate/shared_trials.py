@@ -29,7 +29,9 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
     if _conditions(one) != _conditions(other) or first.times != second.times or one.explicit:
         return None
     upgrades = len(_upgrades(other))
-    faults = other.resolved["timeline"][upgrades:]
+    faults = [dict(step) for step in other.resolved["timeline"][upgrades:]]
+    if faults and str(faults[0].get("at"))[0].isdigit():
+        del faults[0]["at"]  # the chain has grown during the earlier faults
     if not faults or any("at" in step or "when" in step or UPGRADE in step for step in faults):
         return None
 
