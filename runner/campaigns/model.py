@@ -40,6 +40,7 @@ class Series:
     """Whether it is left out if a host lacks a capability that it needs."""
     is_mixed: bool = field(default=False, kw_only=True)
     """Whether only some nodes run the candidate when the faults come."""
+    caveats: tuple[str, ...] = field(default=(), kw_only=True)
     previous_sets: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The further ``sets`` that keep the nodes on the previous version; empty if that is impossible."""
 

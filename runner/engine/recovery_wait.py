@@ -36,6 +36,11 @@ def last_action_s(plan: Plan, step: str, watch: LiveJudge) -> float:
     return max((min(_end_s(one), watch.idle_from_s(one.name)) for one in earlier), default=0.0)
 
 
+def late_recovery(unmet: str) -> str:
+    """Describe a missed standard recovery, with the check that is still ``unmet``, if there is one."""
+    return "the network did not recover in time" + (f" ({unmet})" if unmet else "")
+
+
 def _before(plan: Plan, step: str) -> tuple[set[str], list[PlannedOccurrence]]:
     steps = set(takewhile(lambda name: name != step, plan.steps))
     return steps, [occurrence for occurrence in plan.occurrences if occurrence.step in steps]
@@ -110,5 +115,5 @@ class RecoveryWait:
         standard = self._watch.standard_recovery(zero + now)
         self.unmet = standard.unmet
         if standard.is_missed:
-            return False, "the network did not recover in time"
+            return False, late_recovery(standard.unmet)
         return standard.has_recovered and not self._watch.awaits_own_recovery(zero + now), ""

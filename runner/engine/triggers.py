@@ -14,7 +14,7 @@ from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
 from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.planned_halts import HaltWait
-from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_action_s
+from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_action_s, late_recovery
 from runner.engine.scheduler import LEAD_S
 from runner.engine.stop_wait import with_ended_stops
 from runner.engine.wait_notices import WaitNotices
@@ -426,7 +426,7 @@ class Triggers:
         if status.is_missed:
             emit(self._write, TriggerEvent, step=roll.step, when=status.unmet, met=False)
             stopped = f"the rolling fault '{roll.step}' stopped at {', '.join(batch_nodes)}"
-            return plan, f"{stopped}: the network did not recover in time"
+            return plan, f"{stopped}: {late_recovery(status.unmet)}"
         self._announce(f"continue '{roll.step}' after {batch_nodes[-1]}", status.unmet, now)
         return plan, ""
 

@@ -2,16 +2,37 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from runner.judge.excuses import Excuse
 from runner.judge.findings.finding import Answer, Finding
 from runner.judge.observed.process_index import ProcessIndex
+from runner.judge.observed.stops import Stop
+from runner.judge.other_faults import EDGE_S
+from runner.judge.state.index import JournalIndex
+from runner.scenario.model import Scenario
+from runner.scenario.waivers import is_named, waivers_of
 
 REMEDY = (
     "raise 'stop.timeout' in the node's group, or make the node handle SIGTERM (an entrypoint needs 'exec'); "
     "'no_crash: {stop_within: …}' makes a slow stop a violation"
 )
+
+
+def waived(scenario: Scenario, index: JournalIndex) -> Iterator[Stop]:
+    """Yield the forced stops of the steps for which ``graceful_stop`` is waived."""
+    groups = {node: group.name for group in scenario.network.groups for node in group.members}
+    for stop in (one for one in index.forced_stops if scenario.standard and not one.is_final):
+        begun = (one for one in index.occurrences.values() if one.start <= stop.began + EDGE_S)
+        cause = max(
+            (one for one in begun if stop.node in one.targets), key=lambda one: one.start, default=None
+        )
+        if cause and any(
+            is_named(stop.node, groups[stop.node], waiver.nodes or ("nodes",))
+            for waiver in waivers_of(scenario)
+            if waiver.check == "graceful_stop" and cause.step in waiver.steps
+        ):
+            yield stop
 
 
 def blamed(finding: Finding) -> list[frozenset[str]]:

@@ -53,6 +53,8 @@ def stop_verdicts(index: JournalIndex, network: Network | None = None) -> Iterat
 
 
 def _is_overdue(stop: Stop, group: Group, network: Network, index: JournalIndex) -> bool:
+    if stop in index.accepted_stops:
+        return False
     is_declared = group.stop_s() is not None or network.driver in ("docker", "kubernetes")
     return is_declared and HostStalls.of(index).lost_s(stop.began, stop.end) < STALLED_SHARE * stop.timeout_s
 

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice, product, takewhile
 from math import inf
 
-from runner.judge import doubts, recovery, standard_results
+from runner.judge import doubts, forced_stops, recovery, standard_results
 from runner.judge.causes import as_written
 from runner.judge.containers import container_failures, excused_incidents, unexcused
 from runner.judge.decision.view import View
@@ -144,6 +144,7 @@ def judge(
         if version.config_only
         for node in group.members
     }
+    index.accepted_stops = list(forced_stops.waived(scenario, index))
     proofs = prove(index)  # for each fault occurrence, the evidence that it took effect and healed
     is_control_trial = bool(index.header.get("undisturbed"))
     if is_control_trial:

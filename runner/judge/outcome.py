@@ -108,7 +108,7 @@ def _ranked_reasons(
     reasons += [failure.text for failure in containers]
     reasons += [outage.text(index.start) for outage in index.outages if outage.since < index.closed]
     reasons += index.command_failures
-    if forced := index.forced_stops:
+    if forced := index.unaccepted_stops:
         more = (
             f" (and in {len(forced) - 1} more stops)"
             if len(forced) > 2
@@ -178,7 +178,7 @@ def gaps(
         "host": any(outage.since < index.closed for outage in index.outages),
         "command": index.command_failures,
         "container": containers,
-        "forced_stop": index.forced_stops,
+        "forced_stop": index.unaccepted_stops,
         "fault": any(map(_is_unverified, faults)),
         "expectation": not expectations or any(result.verdict == "unknown" for result in expectations),
         "stop_condition": any(conditions),
@@ -210,7 +210,7 @@ def remedies(
         UNMET if undecided(index) else _CUT_SHORT: timeline_was_cut_short,
         "restore the lost host and repeat the run": host_was_lost,
         failed_commands.REMEDY: index.command_failures,
-        forced_stops.REMEDY: index.forced_stops,
+        forced_stops.REMEDY: index.unaccepted_stops,
         UNVERIFIED: fault_lacks_remedy and not abnormal_end(index),  # the general advice
         **{fault.remedy: True for fault in faults if fault.remedy},
         **{result.remedy: True for result in expectations if result.remedy},

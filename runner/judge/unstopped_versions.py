@@ -33,7 +33,7 @@ def unstopped_versions(
     index: JournalIndex, network: Network, waivers: tuple[AppliedWaiver, ...] = ()
 ) -> list[Unstopped]:
     """Return each group's versions that no node, other than a waived one, was seen to stop."""
-    own = [waiver for waiver in waivers if waiver.check == "graceful_stop"]
+    own = [waiver for waiver in waivers if waiver.check == "graceful_stop" and not waiver.steps]
     if not all(waiver.nodes for waiver in own):
         return []
     own += (waiver for waiver in waivers if waiver.check == "no_crash" and not waiver.steps)

@@ -42,7 +42,8 @@ class Waiver(Values):
     """Why a healthy network does not meet the check."""
     steps: Annotated[NamesField, Field(min_length=1)] | None = None
     """Names of steps, or kinds of fault such as ``power_loss``. The check is waived from the start of each
-    until the first step after its recovery. Default: the whole run.
+    until the first step after its recovery. Default: the whole run. For ``graceful_stop``, the steps in which
+    a node may be killed after its stop timeout.
     """
     nodes: Annotated[NamesField, Field(min_length=1)] | None = None
     """Nodes, groups or targets of a step that need not meet the check. Default: all nodes."""
@@ -64,8 +65,6 @@ class Waiver(Values):
         if self.nodes and self.check not in _BY_NODE:
             text = "'{check}' is about the whole network: remove 'nodes', or narrow the workload's targets"
             raise problem("nodes", text, check=self.check)
-        if self.steps and self.check == "graceful_stop":
-            raise problem("steps", "'graceful_stop' follows the last step: remove 'steps'")
         return self
 
 

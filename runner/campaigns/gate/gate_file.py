@@ -125,7 +125,7 @@ def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
     return replace(
         gate,
         candidate=candidate_of(reader.base),
-        caveats=tuple(scope.caveats(reader.base)),
+        caveats=(*scope.caveats(reader.base), *(text for one in gate.series for text in one.caveats)),
         left_out={**gate.left_out, **missing},
         auto_jobs="parallel" not in fields.limits.model_fields_set,
     )

@@ -111,6 +111,8 @@ class JournalIndex(Timeline):
     """The sample times, excluding missed samples."""
     reports: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
     """Self-reported (time, version) per node, recorded on change and once after each start."""
+    accepted_stops: Container[Stop] = ()
+    """The forced stops that a waiver covers."""
     config_only: Container[tuple[str, str]] = ()
     """The (node, version) pairs in which the node runs its initial program with another configuration."""
     _version_due: dict[str, float] = field(default_factory=dict)
@@ -444,6 +446,11 @@ class JournalIndex(Timeline):
         """The graceful stops that Seatrial ended with SIGKILL while the run was observed."""
         forced = (one for one in self.processes.graceful_stops if one.outcome == "forced")
         return [one for one in forced if one.is_final or one.end <= self.closed]
+
+    @property
+    def unaccepted_stops(self) -> list[Stop]:
+        """The forced stops that make the run inconclusive."""
+        return [one for one in self.forced_stops if one not in self.accepted_stops]
 
     @property
     def left_behind(self) -> list[str]:

@@ -31,6 +31,7 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
         items = _with_versions(items, gate)
     trials = gate["trials"]
     about = f"{sum(not _has_failed(one) for one in trials)} of {count(len(trials), 'trial')} held"
+    about += ", but with damage" * any(one.get("damaged") for one in trials)
     about += "".join(f", {name}={value}" for name, value in gate.get("parameters", {}).items())
     incidents = [
         one

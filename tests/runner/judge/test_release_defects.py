@@ -110,6 +110,26 @@ def test_a_forced_stop_is_overdue_if_its_timeout_was_declared_and_the_host_ran(t
     assert (stop.overdue, stop.version) == (overdue, "v1")
 
 
+@pytest.mark.parametrize(
+    ("scope", "is_accepted"),
+    [
+        ({"steps": "crash"}, True),
+        ({}, False),
+        ({"steps": "upgrade"}, False),
+        ({"steps": "crash", "nodes": "n2"}, False),
+    ],
+)
+def test_only_a_waiver_of_its_step_accepts_a_forced_stop(scope, is_accepted):
+    journal = Journal(World(NODES), 25.0).kill(12.0, 15.0, ["n1"], signal="term")
+    journal.add("stopping", 12.0, node="n1", signal="term", timeout_s=2.0)
+    journal.add("stopped", 14.0, node="n1", code=-9, forced=True, took_s=2.0)
+    nodes = {"count": 3, "run": ["node"], "stop": {"timeout": "2s"}}
+    verdict = judged(
+        journal, {"height": "height"}, nodes=nodes, waive={"check": "graceful_stop", "reason": "old", **scope}
+    )
+    assert ("forced_stop" in verdict.gaps) == verdict.stops[0].overdue != is_accepted
+
+
 def test_real_monero_nodes_that_start_with_an_empty_chain_have_lost_it():
     verdict = store.judged(store.files_of("recorded/candidates::monero-without-its-chain", 0))
     assert [(one["kind"], len(one["nodes"])) for one in verdict["incidents"]] == [("rollback", 4)]

@@ -7,19 +7,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from random import Random
 from typing import Literal
 
-from faults.fields import Targets, has_selector
-from faults.node_pool import Pool
-from faults.quorum import tolerated
-from faults.select import select
+from faults.fields import Targets
 from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, Unsupported
-from runner.networks.drivers import driver_keys, is_disposable, nodes_of
-from runner.scenario.model import Group
+from runner.campaigns.gate.candidate.resync import wipe_each_group
+from runner.networks.drivers import driver_keys, is_disposable
 from runner.scenario.observe import facts_of, protocols_of, queries_of
 from runner.scenario.standard_checks import RECOVERY
-from runner.scenario.waivers import conditions, is_named
+from runner.scenario.waivers import conditions
 
 Adaptation = Literal[
     "leader", "groups", "relay", "mixed", "disk", "resync", "containers", "membership", "epoch", "pace"
@@ -56,23 +52,7 @@ def _groups(draft: Draft) -> None:
 
 
 def _relay(draft: Draft) -> None:
-    """Take ``f`` other validators away. A node can follow the chain, and yet never vote again."""
-    if not draft.network.surveyed:
-        return
-    nodes, groups = nodes_of(draft.network), {group.name for group in draft.groups}
-    voters = [node for node in nodes if node.stake and node.group in groups]
-    count = tolerated(len({node.participant or node.name for node in voters}), draft.network.quorum)
-    if not count:
-        return
-    last = draft.steps[-1]
-    name, partition = last.setdefault("name", "first"), last.get("partition")
-    sides = partition.get("sides") if isinstance(partition, dict) else None
-    spared = [f"{name}.{next(iter(sides))}" if isinstance(sides, dict) else name]
-    voting = list(dict.fromkeys(node.group for node in voters))
-    spared += [node.name for node in nodes if node.group in voting and not node.stake]
-    targets = {"of": voting, "but": spared, "pick": f"any {count}"}
-    kind = "kill" if "kill" in last else "pause" if "pause" in last else "isolate"
-    draft.steps.append({"for": "1.5 failovers", kind: targets, "name": f"{name}-others"})
+    draft.steps += draft.others_fail(draft.steps[-1])
 
 
 def _mixed(draft: Draft) -> None:
@@ -93,54 +73,6 @@ def _disk(draft: Draft) -> None:
         raise Unsupported("no node is given a data folder, such as $data")
 
 
-def _resync(draft: Draft) -> None:
-    """Prefer a node without a vote: a wiped validator forgets what it has signed."""
-    step, fault = draft.step("kill")
-    if not draft.network.surveyed:
-        return
-    if draft.is_single_node:
-        raise Unsupported(SINGLE_NODE)
-    stakes = {node.name: node.stake for node in nodes_of(draft.network)}
-    nodes = [(node, group) for group in draft.candidates for node in group.members]
-    node, group = min(reversed(nodes), key=lambda pair: (_is_set_up_later(draft, *pair), stakes[pair[0]]))
-    fault.update(of=node, pick="any 1")
-    _send_no_writes_to(node, draft)
-    if not draft.candidate.at_halt:
-        return
-    if _is_set_up_later(draft, node, group):
-        raise Unsupported(
-            "any wiped node would repeat a 'setup' step with 'after: start' from before the halt"
-        )
-    if not group.version:
-        raise Unsupported("the previous version must replay its blocks, so name it with 'version'")
-    name, after = step.setdefault("name", "resync"), draft.steps.index(step) + 1
-    draft.steps[after:after] = (
-        {"at": f"end of {name} - 1s", UPGRADE: {"of": node, "to": group.version}, "name": "replay"},
-        {
-            **draft.upgrade([node], draft.candidate.versions[group.name]),
-            "at": f"end of {name} + 1s",
-            "name": "upgrade-again",
-        },
-    )
-
-
-def _send_no_writes_to(node: str, draft: Draft) -> None:
-    """A node may acknowledge a write that is only on its own disk so far, and the wipe would erase that."""
-    pool = Pool(nodes=tuple(nodes_of(draft.network)), rng=Random(0), quorum=draft.network.quorum)
-    for number, load in enumerate(draft.base.workload):
-        if load.find and (others := [name for name in select(load.to, pool) if name != node]):
-            path = f"workload.{number}" if isinstance(draft.base.resolved["workload"], list) else "workload"
-            draft.sets[f"{path}.to"] = others
-
-
-def _is_set_up_later(draft: Draft, node: str, group: Group) -> bool:
-    return any(
-        is_named(node, group.name, step.of or ("nodes",)) and not is_named(node, group.name, step.but or ())
-        for step in draft.network.setup
-        if step.after and has_selector(step)
-    )
-
-
 def _containers(draft: Draft) -> None:
     if not draft.network.replaces_nodes:
         raise Unsupported("Seatrial deploys no container or pod")
@@ -152,6 +84,7 @@ def _membership(draft: Draft) -> None:
     for name, operation in draft.network.operations.items():
         if operation.new_stake == 0 and operation.undo:
             voting = [group.name for group in draft.groups if not group.stakes or any(group.stakes)]
+            voting = [name for name in voting if name in draft.candidate.versions] or voting
             del step["kill"]
             declared = draft.raw_network["operations"][name]
             targets = {key: declared[key] for key in Targets.model_fields if key in declared}
@@ -187,7 +120,7 @@ ADAPTATIONS: Mapping[Adaptation, Callable[[Draft], None]] = {
     "relay": _relay,
     "mixed": _mixed,
     "disk": _disk,
-    "resync": _resync,
+    "resync": wipe_each_group,
     "containers": _containers,
     "membership": _membership,
     "epoch": _epoch,

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
+from faults.node_pool import NodeInfo
+from faults.quorum import tolerated
 from runner.campaigns.model import Candidate
+from runner.networks.drivers import nodes_of
 from runner.scenario.model import Group, Network, Scenario
 
 RawStep = dict[str, Any]
@@ -51,6 +54,7 @@ class Draft:
     sets: dict[str, Any] = field(default_factory=dict)
     """Further overrides, by path."""
     is_mixed: bool = False
+    caveats: list[str] = field(default_factory=list)
 
     @property
     def network(self) -> Network:
@@ -84,6 +88,28 @@ class Draft:
                 step[kind] = step[kind] if isinstance(step[kind], dict) else {"of": step[kind]}
                 return step, step[kind]
         raise Unadaptable(f"has no step to adapt ({', '.join(kinds)}): change 'adapt'")
+
+    def others_fail(self, step: RawStep) -> Iterator[RawStep]:
+        """Take ``f`` other validators away, so that the step's targets must vote again, not only follow."""
+        voters = self.voters
+        count = tolerated(len({node.participant or node.name for node in voters}), self.network.quorum)
+        if not (voters and count):
+            return
+        name, partition = step.setdefault("name", "first"), step.get("partition")
+        sides = partition.get("sides") if isinstance(partition, dict) else None
+        spared = [f"{name}.{next(iter(sides))}" if isinstance(sides, dict) else name]
+        voting = list(dict.fromkeys(node.group for node in voters))
+        spared += [node.name for node in nodes_of(self.network) if not (node.stake or node.helper)]
+        kind = "kill" if "kill" in step else "pause" if "pause" in step else "isolate"
+        targets = {"of": voting, "but": spared, "pick": f"any {count}"}
+        yield {"for": "1.5 failovers", kind: targets, "name": f"{name}-others"}
+
+    @property
+    def voters(self) -> list[NodeInfo]:
+        """The nodes with stake that run from the start, as far as they are known."""
+        groups = {group.name for group in self.groups}
+        nodes = nodes_of(self.network) if self.network.surveyed else ()
+        return [node for node in nodes if node.stake and node.group in groups]
 
     def upgrade(self, targets: list[str], version: str) -> RawStep:
         """Return a step that upgrades nodes at once, or each at the network's planned halt."""

@@ -62,6 +62,7 @@ def on_candidate(
             **{path: as_text(value) for path, value in sets.items()},
         },
         is_mixed=draft.is_mixed,
+        caveats=tuple(draft.caveats),
         previous_sets={"timeline": as_text([*map(_on_previous, draft.steps)])} if has_previous else {},
     )
 

@@ -9,6 +9,10 @@ from runner.campaigns.model import Candidate, Gate, Result
 from runner.records.stops import StopVerdict
 
 STOPS, CHECKS = "stops", "checks"
+_PREVIOUS_HANGS = (
+    "the previous version had to be killed in the upgrade; to accept that, add this to the network file: "
+    "waive: {check: graceful_stop, steps: upgrade, reason: WHY}"
+)
 
 
 def unmet(gate: Gate, results: Sequence[Result], interrupted: Sequence[Result]) -> list[Rule]:
@@ -28,7 +32,10 @@ def unmet(gate: Gate, results: Sequence[Result], interrupted: Sequence[Result]) 
         "if that is normal, add a 'waive' to the network file"
         for reason, checks in waivers.items()
     ]
-    return [rule for rule in (Rule(STOPS, failures), Rule(CHECKS, gaps=gaps)) if rule.failures or rule.gaps]
+    decided = {result.trial.series for result in results if result.counts}
+    is_held_up = any(result.overdue_stops and result.trial.series not in decided for result in results)
+    rules = Rule(STOPS, failures, gaps=[_PREVIOUS_HANGS] * is_held_up), Rule(CHECKS, gaps=gaps)
+    return [rule for rule in rules if rule.failures or rule.gaps]
 
 
 def overdue_stops(candidate: Candidate, result: Result) -> list[StopVerdict]:
@@ -41,10 +48,10 @@ def overdue_stops(candidate: Candidate, result: Result) -> list[StopVerdict]:
 
 
 def cannot_be_judged(gate: Gate, results: Sequence[Result]) -> bool:
-    """Return whether the network's state before any fault rules out a launch, in every scenario alike."""
+    """Return whether a launch is ruled out by what all scenarios share, such as the steady state."""
     if gate.candidate is None:
         return False
-    failed_starts = sum(result.failed_start and result.uses_allowance for result in results)
-    return failed_starts > gate.rules.allowed_inconclusive(gate.trials()) or any(
-        result.switched_off and not result.starved for result in results
-    )
+    if any(result.switched_off and not result.starved for result in results):
+        return True
+    is_spent = sum(one.uses_allowance for one in results) > gate.rules.allowed_inconclusive(gate.trials())
+    return is_spent and not any(result.counts for result in results)

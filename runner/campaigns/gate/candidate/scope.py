@@ -50,6 +50,11 @@ def caveats(base: Scenario) -> Iterator[str]:
     groups = base.network.groups
     if not base.network.has_quorum:
         yield f"the network declares no 'quorum', so the gate assumes {ASSUMED_QUORUM}"
+    changed = candidate_of(base).versions
+    if changed and (
+        same := [one.name for one in groups if not (one.name in changed or one.helper or one.waits)]
+    ):
+        yield f"the candidate runs only on {short_list([*changed])}, and not on {short_list(same)}"
     if earlier := list(dict.fromkeys(name for group in groups for name in [*group.versions][:-1])):
         yield f"the candidate is the last of 'versions', so this gate never runs {short_list(earlier)}"
     if waiting := [group.name for group in groups if group.waits]:

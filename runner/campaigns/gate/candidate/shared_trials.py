@@ -43,6 +43,7 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
         first,
         name=f"{first.name}{SEPARATOR}{second.name}",
         sets=extended(first.sets) | limits,
+        caveats=(*first.caveats, *second.caveats),
         previous_sets=extended(first.previous_sets),
     )
 

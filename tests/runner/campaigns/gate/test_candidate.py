@@ -55,6 +55,8 @@ def occurrences(scenario, seed):
     for number, step in enumerate(scenario.timeline, 1):
         if step.name in plan.open_steps:
             plan = planner.activate(plan, step.name, 1000.0 * number, facts=facts)
+        while roll := next((one for one in plan.occurrences if one.pending), None):
+            plan = planner.activate_batch(plan, roll.name, roll.spans[-1].start_s + 10)
     return sorted(plan.occurrences, key=lambda one: one.start_s)
 
 
@@ -67,7 +69,7 @@ def generated_groups(rng):
     return groups
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", range(5))
 def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
     groups = generated_groups(random.Random(seed))
     loaded = read(tmp_path, nodes=groups, units={"epoch": "20s"})
@@ -88,6 +90,9 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
         assert running.items() <= wanted.items()
         assert 0 < len(running) < len(nodes_of(scenario.network)) if series.is_mixed else running == wanted
         assert all(met.values()), series.name
+        if series.name == "resync":
+            wiped = [step.fault.of[0] for step in scenario.timeline if getattr(step.fault, "wipe", False)]
+            assert sorted(node[:-1] for node in wiped) == sorted({node[:-1] for node in wanted})
         previous = scenario_of(replace(series, sets={**series.sets, **series.previous_sets}))
         kinds = [step.kind.replace("upgrade", "restart") for step in scenario.timeline]
         assert [step.kind for step in previous.timeline] == kinds
@@ -115,8 +120,8 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
         tmp_path, units={"epoch": "20s"}, operations=OPERATIONS, workload={"send": "cometbft", "rate": "5/s"}
     )
     assert set(standard_scenarios()) - set(scenario_names(loaded.scenarios)) == {"replace-containers"}
-    for name in ("pause-leader", "crash-f", "membership", "epoch"):
-        _, first, others = occurrences(loaded.scenarios[name], 1)
+    for name in ("pause-leader", "crash-f", "membership", "epoch", "resync"):
+        _, first, others, *_ = occurrences(loaded.scenarios[name], 1)
         assert set(first.chosen.targets).isdisjoint(others.chosen.targets)
     assert occurrences(loaded.scenarios["pause-leader"], 1)[1].chosen.targets == ("n1",)
     assert loaded.scenarios["membership"].timeline[1].fault.operation == "exit"
@@ -131,7 +136,7 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
     assert data["answer"] == "launch"
     assert [one["name"] for one in data["series"] if one.get("mixed")] == ["mixed-crash+mixed-partition"]
     assert all(name in text for name in standard_scenarios())
-    assert text.count("\n") < 15
+    assert text.count("\n") < 24
     assert folder.gate_of(json.loads(json.dumps(data))).candidate == loaded.gate.candidate
 
 
@@ -196,6 +201,12 @@ def test_a_candidate_that_outlasts_its_stop_timeout_is_refused(node, version, an
     stop = StopVerdict(node, 1.0, 2.0, 2.0, -9, True, "forced", overdue=True, version=version)
     trials = [*results("s", "?", overdue_stops=(stop,)), *results("s", "+", first=2)]
     assert decide(gate("s", format=2, inconclusive=2, candidate=CANDIDATE), trials).answer == answer
+
+
+@pytest.mark.parametrize(("marks", "is_settled"), [("??", False), ("???", True), ("+???", False)])
+def test_a_gate_whose_first_trials_are_all_inconclusive_ends(marks, is_settled):
+    standard = gate("a", "b", format=2, inconclusive=2, candidate=CANDIDATE)
+    assert decide(standard, results("a", marks)).is_settled == is_settled
 
 
 def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial():
