@@ -252,6 +252,7 @@ def simulated_run(
     lease_s: float | None = None,
     led: bool = False,
     phase: float = 0.0,
+    early: str = "",
     **written: Any,
 ):
     """A run of a scenario with these keys, brought up."""
@@ -271,6 +272,8 @@ def simulated_run(
     journal: list[Mapping[str, Any]] = []
     plan = make(loaded.scenario, nodes, 7)
     directory = RunDirectory.create(folder, "driven")
-    with LiveRun(plan, directory, lease_s, journal.append, Stop(), led=led, clock=clock, phase=phase) as live:
+    with LiveRun(
+        plan, directory, lease_s, journal.append, Stop(), led=led, clock=clock, phase=phase, early=early
+    ) as live:
         live.bring_up()
         yield SimulatedRun(live, hosts, clock, journal)

@@ -63,9 +63,10 @@ def test_only_a_replaced_pod_loses_its_empty_dir(project: Project, replace: bool
         "containers": [
             {"name": "node", "image": GOOD, "command": ["sh", "-c", script], "volumeMounts": mounts}
         ],
-        "volumes": [{"name": "scratch", "emptyDir": {}}],
     }
-    (project.folder / "all.yaml").write_text(yaml.safe_dump(workload("StatefulSet", "node", pod)))
+    statefulset = workload("StatefulSet", "node", pod)
+    pod["volumes"] = [{"name": "scratch", "emptyDir": {}}]
+    (project.folder / "all.yaml").write_text(yaml.safe_dump(statefulset))
     group = {"find": {"statefulset": "node"}}
     project.edit(NETWORK, deploy={"manifests": "all.yaml"}, nodes=group, observe=None, workload=None)
     trial = {"seatrial": 2, "timeline": [{"restart": {"signal": "term", "replace": replace}}]}

@@ -86,6 +86,7 @@ def read_gate(
 
     network_path = str(network.absolute()) if network else ""
     params = dict(params or {})
+    survey = survey and network_support.once_per_network(survey)
     reader = _Reader(path.parent, fields, document, report, survey, network_path, params, allow_exec)
     series = reader.series()
     if not report.found:  # a scenario that failed to load may have declared them

@@ -14,7 +14,7 @@ from runner.networks.drivers import nodes_of
 from runner.plan.model import PlanError
 from runner.plan.planner import make
 from runner.scenario import overrides, yaml_parser
-from runner.scenario.loader import Discovery, Loaded, load
+from runner.scenario.loader import DiscoveredNodes, Discovery, Loaded, load
 from runner.scenario.model import Network, Scenario
 
 _HINT = re.compile(r"(; did you mean | \(available: ).*")
@@ -27,6 +27,18 @@ def network_parameters(raw: Mapping[str, Any], network_path: str, names: Sequenc
     document = yaml_parser.of_data({key: raw[key] for key in ("seatrial", "workload") if key in raw}, "")
     assembly = overrides.assemble(document, file="", folder=Path(), sets=(), network=network_path)
     return [name for name in names if overrides.is_network_parameter(assembly, name)]
+
+
+def once_per_network(survey: Discovery) -> Discovery:
+    """Remember the nodes that ``survey`` finds, because it may render a chart or query a cluster."""
+    found: dict[tuple[str, str], DiscoveredNodes] = {}
+
+    def remembered(network: Network, /, *, folder: str) -> DiscoveredNodes:
+        if (key := (repr(network), folder)) not in found:
+            found[key] = survey(network, folder=folder)
+        return found[key]
+
+    return remembered
 
 
 def load_series(series: Series, survey: Discovery | None = None, *, allow_exec: bool = False) -> Loaded:

@@ -29,7 +29,7 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
         items = _with_versions(items, gate)
-    trials = gate["trials"]
+    trials = _counted_trials(gate)
     about = f"{sum(not _has_failed(one) for one in trials)} of {count(len(trials), 'trial')} held"
     about += ", but with damage" * any(one.get("damaged") for one in trials)
     about += "".join(f", {name}={value}" for name, value in gate.get("parameters", {}).items())
@@ -90,13 +90,17 @@ def _stored_verdict(trial: Record, folder: Path | None) -> Record | None:
     return verdict if is_same and verdict.get("reasons", [])[:1] == list(trial["reasons"][:1]) else None
 
 
+def _counted_trials(gate: Record) -> list[Record]:
+    left_out = {one["scenario"] for one in gate.get("left_out", ())}
+    return [one for one in gate["trials"] if one["series"] not in left_out]
+
+
 def _has_failed(trial: Record) -> bool:
     return bool(trial["verdict"] != "held" or trial.get("left_unwell"))
 
 
 def _failures(gate: Record, folder: Path | None) -> Iterator[Item]:
-    left_out = {one["scenario"] for one in gate.get("left_out", ())}
-    failed = [one for one in gate["trials"] if _has_failed(one) and one["series"] not in left_out]
+    failed = [one for one in _counted_trials(gate) if _has_failed(one)]
     failed += [one for one in gate.get("interrupted", ()) if one["verdict"] == "violated"]
     alike: dict[Hashable, list[Record]] = {}
     for trial in sorted(failed, key=lambda trial: trial["verdict"] == "inconclusive"):

@@ -1,5 +1,7 @@
 """In format 2, the recovery paces the timeline and ends the run."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from runner.engine.stall_extension import StallExtension
@@ -55,3 +57,16 @@ def test_a_halt_late_in_the_hold_is_followed_to_the_deadline(monkeypatch, tmp_pa
         run.hosts.halts_at = healed + HOLD_S - 0.5
         run.end()
         assert run.when("end")[0] >= healed + DEADLINE_S
+
+
+@pytest.mark.parametrize("early", ["", "violated"])
+@pytest.mark.parametrize(("halts_at", "why"), [(9.0, "abort"), (17.0, "plan")])
+def test_a_run_that_ends_at_a_violation_reads_nothing_back(monkeypatch, tmp_path, early, halts_at, why):
+    audits = []
+    monkeypatch.setattr("runner.engine.live_run.run_audit", audits.append)
+    monkeypatch.setattr("runner.engine.early_end.EVERY_S", 1000.0)  # the periodic check comes too late
+    monkeypatch.setattr("runner.engine.early_end.judge", lambda *_, **__: SimpleNamespace(verdict="violated"))
+    with simulated_run(monkeypatch, tmp_path, early=early, **SCENARIO) as run:
+        run.hosts.halts_at = halts_at
+        assert run.end()[0] == (early or why)
+        assert (bool(audits), run.live.stalled) == (not early, not early and why == "abort")

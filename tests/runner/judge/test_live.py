@@ -54,6 +54,13 @@ def test_steady_state_fails_after_its_deadline():
     assert "not met within 8 s: n3, n4 do not connect" in failed[0][1].reason
 
 
+def test_a_steady_state_that_comes_too_late_names_what_was_missing():
+    world = World(list(N), edges=lambda t: [(a, b) for a in N for b in N if a < b and (t > 9 or b != "n4")])
+    before = [expect("before", "connected", of="faults", within="8s")]
+    states = [w.steady(t) for t, w in following(before, Journal(world, until=11, zero=None))]
+    assert "n4" in next(one for one in states if one.failed).reason
+
+
 def test_default_steady_state_requires_every_node_to_respond():
     world = World(list(N), lambda t, n: "refused" if n == "n4" and t < 6 else chain(t))
     reached = [t for t, w in following([], Journal(world, until=10, zero=None)) if w.steady(t).reached]

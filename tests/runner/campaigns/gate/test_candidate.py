@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from faults.node_pool import NodeInfo
 from runner.campaigns.gate import folder
 from runner.campaigns.gate.candidate.regressions import compare
 from runner.campaigns.gate.candidate.scope import standard_gate, standard_scenarios
@@ -34,10 +35,10 @@ OPERATIONS = {
 CANDIDATE = Candidate({"nodes": "new"}, "old", ["n1"])
 
 
-def read(tmp_path, file=None, **keys):
+def read(tmp_path, file=None, survey=None, **keys):
     network = {"driver": "local", "observe": "cometbft", "nodes": NODES, **keys}
     (tmp_path / "network.yaml").write_text(json.dumps({k: v for k, v in network.items() if v}, indent=1))
-    return read_gate(file or standard_gate(), network=tmp_path / "network.yaml")
+    return read_gate(file or standard_gate(), network=tmp_path / "network.yaml", survey=survey)
 
 
 def only(tmp_path, *names):
@@ -138,6 +139,21 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
     assert all(name in text for name in standard_scenarios())
     assert text.count("\n") < 24
     assert folder.gate_of(json.loads(json.dumps(data))).candidate == loaded.gate.candidate
+
+
+def test_deployed_nodes_are_discovered_once_and_replaced_on_the_candidate(tmp_path):
+    calls = []
+
+    def survey(network, folder):
+        calls.append(network)
+        return {"nodes": [NodeInfo(f"node-{number}", "nodes", number) for number in (1, 2, 3, 4)]}
+
+    (tmp_path / "compose.yaml").touch()
+    nodes = {"find": {"service": "node"}, "versions": {"new": {"image": "node:2"}}}
+    loaded = read(tmp_path, survey=survey, driver="docker", deploy={"compose": "compose.yaml"}, nodes=nodes)
+    assert set(loaded.gate.left_out) == {"power-loss", "membership", "epoch"}
+    upgrade, restart = loaded.scenarios["replace-containers"].timeline
+    assert (upgrade.fault.to, restart.fault.replace, len(calls)) == ("new", True, 1)
 
 
 def test_a_planned_halt_is_the_only_way_to_the_candidate(tmp_path):
