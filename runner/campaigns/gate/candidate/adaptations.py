@@ -21,6 +21,8 @@ Adaptation = Literal[
     "leader", "groups", "relay", "mixed", "disk", "resync", "containers", "membership", "epoch", "pace"
 ]
 MAX_EPOCH_S = 600
+REGROWTH_S = 60
+"""The time for a young chain to make its unsynced blocks again, for which a declared deadline has no room."""
 MIN_PACE, MIN_RANDOM_PACE = "45%", "20%"
 _ON_NODES = ("kill", "pause", "isolate", "restart", "request", "clock", "power_loss")
 
@@ -71,6 +73,8 @@ def _disk(draft: Draft) -> None:
     names_data = re.search(r"\$\{?data\b", str(draft.raw_network))
     if not (is_known or (names_data and driver_keys(draft.network.driver).starts_nodes)):
         raise Unsupported("no node is given a data folder, such as $data")
+    if draft.network.recovery and any("power_loss" in step for step in draft.steps):
+        draft.sets["recovery"] = f"{draft.network.recovery.seconds(draft.network.units) + REGROWTH_S:.0f}s"
 
 
 def _containers(draft: Draft) -> None:

@@ -195,6 +195,12 @@ def test_a_waiver_of_one_fault_does_not_reach_the_next_scenario(tmp_path):
     assert checked == {"crash-all": False, "crash-f-plus-one": True}
 
 
+def test_only_a_power_loss_gets_the_time_to_make_lost_blocks_again(tmp_path):
+    loaded = read(tmp_path, only(tmp_path, "power-loss", "resync"), recovery="8s")
+    deadlines = {name: one.network.units["deadline"] for name, one in loaded.scenarios.items()}
+    assert deadlines == {"resync": 8, "power-loss": 68}
+
+
 def test_availability_is_checked_with_the_default_quorum(tmp_path):
     observe = {"http": "/", "ports": {"api": 80}, "facts": {"height": "height"}}
     loaded = read(tmp_path, only(tmp_path, "crash-f.yaml"), observe=observe)
