@@ -5,11 +5,11 @@ candidate: true
 scenarios:  # those that refuse most often come first
   - {file: pause.yaml, optional: true, name: pause-leader, adapt: [leader, relay]}
   - {file: pause.yaml, optional: true, name: pause-any-node, adapt: relay, instead: true}
+  - {file: relapse.yaml, optional: true, adapt: pace}
   - {file: partition-halves.yaml, optional: true, trial: partitions}
   - {file: partition-thirds.yaml, optional: true, trial: partitions}
   - {file: crash-all.yaml, optional: true, trial: outages}
   - {file: crash-f-plus-one.yaml, optional: true, trial: outages}
-  - {file: relapse.yaml, optional: true, adapt: pace}
   - {file: rolling-restart.yaml, optional: true, trial: restarts}
   - {file: restart-all.yaml, optional: true, trial: restarts}
   - {file: isolate.yaml, optional: true, name: isolate-each-group, adapt: groups, trial: minorities}
