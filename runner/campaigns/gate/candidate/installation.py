@@ -55,6 +55,7 @@ def on_candidate(
     _widen_waivers(draft)
     sets = {**draft.sets, "timeline": draft.steps, **({"expect": draft.expect} if draft.expect else {})}
     has_previous = draft.candidate.versions and not draft.candidate.at_halt
+    on_previous = [_on_previous(step, replaces=draft.network.replaces_nodes) for step in draft.steps]
     return replace(
         series,
         sets={
@@ -63,7 +64,7 @@ def on_candidate(
         },
         is_mixed=draft.is_mixed,
         caveats=tuple(draft.caveats),
-        previous_sets={"timeline": as_text([*map(_on_previous, draft.steps)])} if has_previous else {},
+        previous_sets={"timeline": as_text(on_previous)} if has_previous else {},
     )
 
 
@@ -156,10 +157,10 @@ def _widen_waivers(draft: Draft) -> None:
         draft.sets["network.waive"] = waivers
 
 
-def _on_previous(step: RawStep) -> RawStep:
+def _on_previous(step: RawStep, *, replaces: bool) -> RawStep:
     """Replace an upgrade with a graceful restart, so that only the version differs from the failed trial."""
     if UPGRADE not in step:
         return step
     timing = {key: value for key, value in step.items() if key not in (UPGRADE, "for")}
     targets = {key: value for key, value in step[UPGRADE].items() if key not in ("to", "upon")}
-    return {**timing, "restart": {**targets, "signal": "term"}}
+    return {**timing, "restart": {**targets, "signal": "term", "replace": replaces}}

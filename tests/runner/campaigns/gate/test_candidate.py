@@ -154,6 +154,7 @@ def test_deployed_nodes_are_discovered_once_and_replaced_on_the_candidate(tmp_pa
     assert set(loaded.gate.left_out) == {"power-loss", "membership", "epoch"}
     upgrade, restart = loaded.scenarios["replace-containers"].timeline
     assert (upgrade.fault.to, restart.fault.replace, len(calls)) == ("new", True, 1)
+    assert json.loads(loaded.gate.series[0].previous_sets["timeline"])[0]["restart"]["replace"]
 
 
 def test_a_planned_halt_is_the_only_way_to_the_candidate(tmp_path):
