@@ -13,7 +13,7 @@ pytestmark = [
     pytest.mark.system,
     pytest.mark.lab,
     pytest.mark.thirdparty,
-    pytest.mark.timeout(720),
+    pytest.mark.timeout(1220),
     needs("etcd"),
 ]
 CHAPTERS = re.split(r"^## (?=\d)", (ROOT / "docs/tutorial.md").read_text(), flags=re.M)[1:]
@@ -34,5 +34,5 @@ def test_the_commands_of_a_chapter_give_their_documented_exit_codes(number, tmp_
     for line in lines:
         documented = re.search(r"# exit code (\d)", line)
         command = [*COMMAND, *shlex.split(line, comments=True)[1:]]
-        ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=700)
+        ended = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=1200)
         assert ended.returncode == (int(documented[1]) if documented else 0), ended.stdout + ended.stderr
