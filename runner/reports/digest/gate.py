@@ -53,6 +53,9 @@ def _with_versions(items: list[Item], gate: Record) -> list[Item]:
         return [*candidate.passed_items(gate), *(item for item in items if item.mark is not Mark.PASSED)]
     refusals = [item for item in items if item.mark is Mark.FAILED]
     others = [item for item in items if item.mark not in (Mark.FAILED, Mark.PASSED)]
+    if gate["answer"] == "do not launch":  # a defect from before the faults may be the cause
+        checks = (rule for rule in gate["rules"] if rule["rule"] == "checks")
+        refusals += (Item(Mark.WARNING, text) for rule in checks for text in rule["evidence"])
     return [*refusals, *candidate.regression_items(gate), *others, *candidate.passed_items(gate)]
 
 

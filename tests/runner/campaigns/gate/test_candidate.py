@@ -232,6 +232,13 @@ def test_a_gate_whose_first_trials_are_all_inconclusive_ends(marks, is_settled):
     assert decide(standard, results("a", marks)).is_settled == is_settled
 
 
+def test_a_refusal_also_names_a_defect_from_before_the_faults():
+    standard = gate("a", format=2, candidate=CANDIDATE)
+    trials = results("a", "-", switched_off=(NotChecked("serves", "n7 is read-only"),))
+    data = folder.to_json(standard, decide(standard, trials), trials, is_over=True)
+    assert "n7 is read-only" in render_text(data, directory="runs")
+
+
 def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial():
     trials = results("a", "+", switched_off=(NotChecked("progress", "idle"),))
     decision = decide(gate("a", "b", format=2, candidate=CANDIDATE), trials)
