@@ -104,7 +104,7 @@ def entry(topic: Mapping[str, Any]) -> str:
 
 def topics_page(title: str, about: str, *kinds: str) -> str:
     """Build a page with all ``seatrial explain`` topics of the given kinds."""
-    from runner.scenario.explain import explain, topics
+    from runner.scenario.reference.explain import explain, topics
 
     entries = [entry(explain(name)) for kind in kinds for name in topics()[kind]]
     return "\n\n".join([f"# {title}", NOTE, about, *entries]) + "\n"
@@ -113,8 +113,8 @@ def topics_page(title: str, about: str, *kinds: str) -> str:
 def gates() -> str:
     """Build the page of the keys of a gate file."""
     from runner.campaigns.gate import gate_fields
-    from runner.scenario.docstrings import docstring
-    from runner.scenario.field_table import field_rows
+    from runner.scenario.reference.docstrings import docstring
+    from runner.scenario.reference.field_table import field_rows
 
     models: dict[str, Any] = {
         "gate": gate_fields.GateFields,
@@ -134,8 +134,8 @@ def gates() -> str:
 
 def observers() -> str:
     """Build the page of observer presets."""
-    from runner.scenario.observe import all_presets
-    from runner.scenario.preset_files import describe_testing
+    from runner.scenario.files.preset_files import describe_testing
+    from runner.scenario.observers.observe import all_presets
 
     about = (
         "`observe: NAME` polls every node with the queries of a preset. Presets use scenario syntax, so "
@@ -154,8 +154,8 @@ def observers() -> str:
 
 def workloads() -> str:
     """Build the page of workload presets."""
-    from runner.scenario.preset_files import describe_testing
-    from runner.scenario.workload import load_preset, presets
+    from runner.scenario.files.preset_files import describe_testing
+    from runner.scenario.workloads.workload import load_preset, presets
 
     about = (
         "`workload: {send: NAME}` sends a preset's writes and reads them back at the end of the run. You "
@@ -217,7 +217,7 @@ def _records(record: Any, path: str) -> Iterator[tuple[str, Any]]:
 
 def _keys(title: str, record: Any, renamed: Mapping[str, str]) -> str:
     """Format a record type as a section. Keys that need no description are listed below the table."""
-    from runner.scenario.docstrings import attribute_docstrings, docstring
+    from runner.scenario.reference.docstrings import attribute_docstrings, docstring
 
     meanings = dict(attribute_docstrings(record.__module__).get(record.__name__, {}))
     hints = get_type_hints(record)
@@ -307,7 +307,7 @@ def _commands(name: str, group: Any) -> Iterator[tuple[str, Any]]:
 
 def schema() -> str:
     """Serialize the JSON Schema of scenario files."""
-    from runner.scenario.json_schema import schema
+    from runner.scenario.reference.json_schema import schema
 
     return json.dumps(schema(), indent=1, ensure_ascii=False) + "\n"
 

@@ -45,7 +45,7 @@ def _members(cls: type) -> Iterator[str]:
 
 
 def _python_entry(definition: object, public: set[str]) -> Iterator[str]:
-    from runner.scenario.docstrings import attribute_docstrings
+    from runner.scenario.reference.docstrings import attribute_docstrings
 
     if inspect.isfunction(definition):
         yield from (f"### {definition.__name__}()", _signature(definition), markdown(definition.__doc__))

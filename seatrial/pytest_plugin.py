@@ -86,7 +86,7 @@ def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Col
 def _is_scenario(file: Path) -> bool:
     """Recognize scenarios, even invalid ones, but not gates or the copies in stored runs."""
     use_own_packages()
-    from runner.scenario.file_kinds import top_level_keys
+    from runner.scenario.document.file_kinds import top_level_keys
     from runner.scenario.validation import RESOLVED
 
     keys = top_level_keys(file)

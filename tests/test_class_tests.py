@@ -12,11 +12,11 @@ FEATURE_MODULES = {
     "runner/campaigns/explore/checks.py": {"Available", "Progress"},
     "runner/engine/planned_halts.py": {"Upgrade"},
     "runner/judge/blind_spots/periods.py": {"Progress"},
-    "runner/judge/derivation.py": {"IntervalPredicate"},
-    "runner/judge/propagation.py": {"Propagates"},
-    "runner/scenario/twin_steps.py": {"Twins"},
-    "runner/scenario/waivers.py": {"Twins"},
-    "runner/scenario/versions.py": {"Upgrade"},
+    "runner/judge/standard/derivation.py": {"IntervalPredicate"},
+    "runner/judge/figures/propagation.py": {"Propagates"},
+    "runner/scenario/timeline/twin_steps.py": {"Twins"},
+    "runner/scenario/checks/waivers.py": {"Twins"},
+    "runner/scenario/networks/versions.py": {"Upgrade"},
 }
 """Modules that implement a feature of one class, and select its instances."""
 

@@ -31,7 +31,7 @@ from runner.reports.digest.model import Mark
 from runner.reports.digest.text import digest_lines
 from runner.reports.formatting import count
 from runner.reports.gate import markdown
-from runner.scenario.bundled_examples import ExampleError
+from runner.scenario.files.bundled_examples import ExampleError
 
 if TYPE_CHECKING:
     from runner.campaigns.cluster.pod_pool import PodSettings

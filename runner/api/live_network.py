@@ -15,12 +15,12 @@ from runner.api.stored_run import Run
 from runner.engine.control.client import ControlError
 from runner.engine.control.run_process import RunProcess
 from runner.judge.judge import index_of
-from runner.judge.live_check import check_status, evidence_gaps
+from runner.judge.live.live_check import check_status, evidence_gaps
 from runner.records.journal import Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario import load
-from runner.scenario.windows import CHECK_WITHIN_S
+from runner.scenario.checks.windows import CHECK_WITHIN_S
 
 Condition = str | Mapping[str, Any] | Sequence["Condition"]
 """The value of a scenario's ``that``."""

@@ -184,7 +184,7 @@ def sweep_problems(
     from dataclasses import replace
 
     from runner.scenario import load
-    from runner.scenario.sweep import cells_to_check
+    from runner.scenario.document.sweep import cells_to_check
 
     first_cause: dict[Problem, str] = {}  # problem → the first combination of values that causes it
     for combination in cells_to_check(values):
@@ -221,7 +221,7 @@ def with_example_hint(problem: Problem) -> Problem:
     """Add the remedy if the problem's file is an example that has not been copied here."""
     from dataclasses import replace
 
-    from runner.scenario import bundled_examples
+    from runner.scenario.files import bundled_examples
 
     name = None if os.path.lexists(problem.file) else bundled_examples.example_with(Path(problem.file))
     if name is None:

@@ -26,7 +26,7 @@ from runner.engine.run import Listener, run_scenario
 from runner.engine.stop_signals import Stop
 from runner.engine.trial_request import TrialRequest
 from runner.judge.claims.claim import claims
-from runner.judge.outcome import fault_summary
+from runner.judge.verdict.outcome import fault_summary
 from runner.networks import drivers
 from runner.networks.base import NetworkError
 from runner.plan import edits
@@ -36,7 +36,7 @@ from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.reports.formatting import Paint, clean
 from runner.reports.progress import ProgressReporter
 from runner.scenario import load
-from runner.scenario.file_kinds import top_level_keys
+from runner.scenario.document.file_kinds import top_level_keys
 from runner.scenario.model import Scenario
 
 _LATE_IMPORTS = (

@@ -18,7 +18,7 @@ from statistics import fmean
 from runner.campaigns.host_usage import Host, Usage
 from runner.campaigns.model import GateTrial, Result
 from runner.input_files import read_json
-from runner.judge.host_stalls import REMEDY
+from runner.judge.excuses.host_stalls import REMEDY
 from runner.limits import MAX_JOBS
 from runner.records.exit_codes import ABORTED, INCONCLUSIVE
 from runner.records.run_directory import RunDirectory

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from runner.campaigns.statistics import median_interval, median_of
-from runner.judge.workload_stats import GAPS, SHORTEST_S
+from runner.judge.figures.workload_stats import GAPS, SHORTEST_S
 from runner.records.propagation import Propagation
 from runner.records.verdict import Verdict, VerdictError, WorkloadVerdict
 from runner.reports.quantities import PHASES, QUANTITIES, Metric

@@ -25,9 +25,9 @@ from runner.input_files import read_json
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict, VerdictError
-from runner.scenario import yaml_parser
-from runner.scenario.overrides import read_file
-from runner.scenario.parameters import format_scalar
+from runner.scenario.document import yaml_parser
+from runner.scenario.document.overrides import read_file
+from runner.scenario.document.parameters import format_scalar
 from runner.scenario.problems import Problem
 from runner.scenario.validation import RESOLVED
 

@@ -19,12 +19,12 @@ from typing import Any
 from runner.engine.input_hashes import InputFile, InputHashes, digest
 from runner.records.compression import CorruptFileError, open_content
 from runner.records.run_directory import RunDirectory
-from runner.scenario import yaml_parser
-from runner.scenario.chaostoolkit_settings import without_secrets
+from runner.scenario.document import yaml_parser
+from runner.scenario.document.chaostoolkit_settings import without_secrets
+from runner.scenario.document.overrides import read_file
+from runner.scenario.document.parameters import format_scalar, recorded_values
+from runner.scenario.files.plugin_usage import PluginUsage
 from runner.scenario.model import Scenario
-from runner.scenario.overrides import read_file
-from runner.scenario.parameters import format_scalar, recorded_values
-from runner.scenario.plugin_usage import PluginUsage
 from runner.scenario.validation import RESOLVED, STANDARD
 
 _LABELS = frozenset({"seatrial", "name", "about", "parameters", "sweep", RESOLVED})

@@ -16,8 +16,8 @@ from runner.campaigns.gate.damage import damage_in, is_idle
 from runner.campaigns.gate.never_rule import examine, stored_scenario
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.input_files import read_bytes, read_json
-from runner.judge.containers import container_failures, unexcused
 from runner.judge.judge import index_of, judge
+from runner.judge.verdict.containers import container_failures, unexcused
 from runner.records.blind_spots import covered
 from runner.records.compression import open_content
 from runner.records.containers import ContainerFailure

@@ -16,7 +16,7 @@ from runner.chaostoolkit import network_client, step_arguments
 from runner.chaostoolkit.function_signatures import function
 from runner.chaostoolkit.step_arguments import escape_dollars
 from runner.scenario.model import StepFields
-from runner.scenario.steps import STEP_KEYS
+from runner.scenario.timeline.steps import STEP_KEYS
 
 __all__ = ["heal", "wait", *step_arguments.available_faults()]
 

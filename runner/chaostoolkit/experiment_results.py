@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from runner.chaostoolkit.activities.chaoslib_adapter import is_error
-from runner.judge.early_result import is_proved
+from runner.judge.live.early_result import is_proved
 from runner.records.exit_codes import HELD, INCONCLUSIVE, VIOLATED
 from runner.records.verdict import ExpectationVerdict, Verdict
 

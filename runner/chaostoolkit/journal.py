@@ -26,7 +26,7 @@ from typing import Any
 
 from runner.chaostoolkit.translation.exporter import PROVED, TOLERANCE, export, seatrial_activity
 from runner.records.exit_codes import ABORTED, NOT_HEALED
-from runner.scenario.chaostoolkit_settings import without_secrets
+from runner.scenario.document.chaostoolkit_settings import without_secrets
 from runner.scenario.model import Scenario
 
 FORMAT = "1.44.0"

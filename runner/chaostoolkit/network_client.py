@@ -25,13 +25,13 @@ from runner.engine.control.client import (
     newest_live_run,
 )
 from runner.engine.control.run_process import FINISH_WITHIN_S
-from runner.judge.early_result import held_early, is_proved
 from runner.judge.judge import judge
+from runner.judge.live.early_result import held_early, is_proved
 from runner.records.journal import Reader
 from runner.records.verdict import Verdict
 from runner.scenario import load
+from runner.scenario.document.references import names_in_expectation
 from runner.scenario.model import Scenario
-from runner.scenario.references import names_in_expectation
 
 logger = logging.getLogger("chaostoolkit")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from runner.chaostoolkit import network_client
 from runner.chaostoolkit.function_signatures import function
 from runner.chaostoolkit.step_arguments import escape_dollars
-from runner.scenario.expectations import ExpectationFields
+from runner.scenario.checks.expectations import ExpectationFields
 
 __all__ = ["expect", "proved"]
 

@@ -15,7 +15,7 @@ from faults.activity import IDLE
 from runner.chaostoolkit.seatrial_activities import func_of
 from runner.chaostoolkit.step_arguments import available_faults, escape_dollars, step_of
 from runner.scenario import load
-from runner.scenario.references import names_in_expectation, names_in_step
+from runner.scenario.document.references import names_in_expectation, names_in_step
 from runner.scenario.validation import RESOLVED
 
 Activity = Mapping[str, Any]

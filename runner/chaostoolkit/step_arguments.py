@@ -12,7 +12,7 @@ from typing import Any
 
 import faults.fault
 from faults.fault import Fault
-from runner.scenario.steps import STEP_KEYS, TIMELINE_ONLY
+from runner.scenario.timeline.steps import STEP_KEYS, TIMELINE_ONLY
 
 
 def arguments_of(step: Mapping[str, Any]) -> tuple[str, dict[str, Any]]:

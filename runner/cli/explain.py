@@ -38,7 +38,7 @@ def explain(
 ) -> None:
     """Show the reference for a fault, predicate, scenario section or value type, or the built-in network."""
     from runner.reports.text_wrap import wrap
-    from runner.scenario import explain as explaining
+    from runner.scenario.reference import explain as explaining
 
     try:
         explanation = explaining.explain(" ".join(topic)) if topic else explaining.topics()

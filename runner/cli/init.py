@@ -51,7 +51,7 @@ def init(
 def _copy_example(name: str, destination: Path | None) -> None:
     """Copy a bundled example into a folder and print the next steps; exit if that fails."""
     from runner.reports.formatting import count
-    from runner.scenario import bundled_examples
+    from runner.scenario.files import bundled_examples
 
     if str(destination) == "-":
         console.fail("--from copies several files, so it cannot write to standard output; name a folder")
@@ -71,7 +71,7 @@ def _copy_example(name: str, destination: Path | None) -> None:
 
 def _write_starter_scenario(file: Path) -> None:
     """Write the starter scenario to a new file, or to standard output for ``-``; exit if that fails."""
-    from runner.scenario import starter_template
+    from runner.scenario.files import starter_template
 
     text = starter_template.text()
     if str(file) == "-":

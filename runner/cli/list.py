@@ -37,7 +37,7 @@ def list_(
     """List scenarios with their descriptions, runs with their verdicts, and the built-in region sets."""
     from runner.records.run_directory import runs_in
     from runner.reports.listing import region_rows, run_row, scenario_rows
-    from runner.scenario import bundled_examples
+    from runner.scenario.files import bundled_examples
 
     try:
         root = folder or bundled_examples.root()

@@ -27,6 +27,6 @@ def register(app: typer.Typer) -> None:
 
 def schema() -> None:
     """Print the JSON Schema of scenario files, for editors."""
-    from runner.scenario import json_schema
+    from runner.scenario.reference import json_schema
 
     console.out(jsonlib.dumps(json_schema.schema(), indent=2, ensure_ascii=False))

@@ -18,14 +18,14 @@ from runner.engine.activity_process import ActivityProcess, Reply
 from runner.engine.admin_requests import AdminRequests
 from runner.engine.interfaces import EventLoop, Timeline
 from runner.engine.request_steps import RequestSteps
-from runner.judge.expressions import probes
+from runner.judge.signals.expressions import probes
 from runner.networks.agents.link import LinkError
 from runner.networks.drivers import is_disposable
 from runner.plan.model import PlanError, PlannedChange
 from runner.plan.planner import finish
 from runner.records.events.run import ActivityEvent, ProbeEvent, Result
 from runner.records.events.writing import emit
-from runner.scenario.chaostoolkit_settings import redacted_secrets
+from runner.scenario.document.chaostoolkit_settings import redacted_secrets
 from runner.scenario.model import Scenario
 from runner.scenario.problems import Problem
 

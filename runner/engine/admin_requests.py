@@ -21,7 +21,7 @@ from runner.networks.base import Driver, group_of
 from runner.networks.command_variables import UnknownVariable
 from runner.networks.discovery import with_node_ports
 from runner.redaction import redact
-from runner.scenario.request_steps import query_of
+from runner.scenario.timeline.request_steps import query_of
 
 EXCERPT_CHARS = 300
 LINK_GRACE_S = 5.0

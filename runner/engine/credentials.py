@@ -13,9 +13,9 @@ from runner.networks.node_files import readable_path
 from runner.networks.tls import TlsUnavailable, resolve_tls
 from runner.redaction import register
 from runner.scenario.model import Observe, Scenario
-from runner.scenario.observe import queries_of
-from runner.scenario.observe_fields import HEADER_VALUE
-from runner.scenario.request_steps import step_queries
+from runner.scenario.observers.observe import queries_of
+from runner.scenario.observers.observe_fields import HEADER_VALUE
+from runner.scenario.timeline.request_steps import step_queries
 
 Substitute = Callable[[str], str]
 """Substitutes a node's variables, such as ``$data``, in a text."""

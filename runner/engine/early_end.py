@@ -6,17 +6,17 @@ from collections.abc import Iterable, Sequence
 from typing import Literal
 
 from runner.engine.end_time import closes_at
-from runner.judge.early_result import is_proved
 from runner.judge.judge import judge
-from runner.judge.live import ExpectationStatus, LiveJudge
-from runner.judge.outcome import UNVERIFIED
+from runner.judge.live.early_result import is_proved
+from runner.judge.live.live_judge import ExpectationStatus, LiveJudge
 from runner.judge.state.occurrences import Event
+from runner.judge.verdict.outcome import UNVERIFIED
 from runner.plan.model import Plan
 from runner.predicates.predicate import Answer
 from runner.records.seriousness import LIVENESS, failure_rank
 from runner.records.verdict import FaultVerdict, Verdict
+from runner.scenario.checks.predicates import relative_bounds
 from runner.scenario.model import Scenario
-from runner.scenario.predicates import relative_bounds
 
 EarlyEndMode = Literal["", "violated", "decided", "unsafe"]
 """``violated``: end at a definitive violation. ``decided``: also end once only ``always`` remains.

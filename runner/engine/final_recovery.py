@@ -7,9 +7,9 @@ from dataclasses import replace
 from math import inf
 
 from runner.judge.judge import judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.state.occurrences import Event
-from runner.scenario.standard_checks import HOLD_S
+from runner.scenario.checks.standard_checks import HOLD_S
 
 MAX_JUDGED_NODES = 100
 """Judging a larger network during its run takes too long, so it is watched for one more hold."""

@@ -8,14 +8,14 @@ from typing import Protocol
 from runner.engine.agent_events import AgentEvents
 from runner.engine.interfaces import EventLoop
 from runner.engine.scheduler import Scheduler
-from runner.judge.live import STOP_REPORT_S, LiveJudge
-from runner.judge.unstopped_versions import unstopped_versions
+from runner.judge.live.live_judge import STOP_REPORT_S, LiveJudge
+from runner.judge.standard.unstopped_versions import unstopped_versions
 from runner.networks.drivers import is_disposable
 from runner.records.events.nodes import FinalStopEvent
 from runner.records.events.run import ProgressEvent
 from runner.records.events.writing import emit
+from runner.scenario.checks.waivers import waivers_of
 from runner.scenario.model import Scenario
-from runner.scenario.waivers import waivers_of
 
 CODE_REPORT_S = 2.0
 """How long after a stop a supervisor may take to report the exit code."""

@@ -10,7 +10,7 @@ from typing import Any
 from faults.fields import format_value
 from runner.engine.clock import RunClock
 from runner.networks.base import Driver
-from runner.scenario.genesis import MISSING, START, unix_time
+from runner.scenario.networks.genesis import MISSING, START, unix_time
 
 WAIT_S = 10.0
 """How long after the steady state a step waits for the nodes to report the genesis time."""

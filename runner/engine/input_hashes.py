@@ -32,8 +32,8 @@ from dataclasses import asdict, dataclass, replace
 
 from faults.agent.processes.executables import is_program
 from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.scenario.files.referenced_files import Kind, is_top_level, members, references, shell_variables
 from runner.scenario.model import Scenario
-from runner.scenario.referenced_files import Kind, is_top_level, members, references, shell_variables
 
 SECRET_BYTES = 32
 """A shorter data file may be a password. Its hash is stretched with scrypt, which makes guessing slow."""

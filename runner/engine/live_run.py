@@ -45,7 +45,7 @@ from runner.engine.stop_signals import Stop
 from runner.engine.stop_wait import awaiting_stops
 from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.networks.agents.link import LinkError
 from runner.networks.deploy.driver import DeployedDriver
 from runner.networks.drivers import driver_of, lease_of
@@ -68,8 +68,8 @@ from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
 from runner.records.standard_checks import Derived
 from runner.redaction import IN_LOGS
+from runner.scenario.checks.standard_checks import bind, deadline_of
 from runner.scenario.model import Expectation, Network
-from runner.scenario.standard_checks import bind, deadline_of
 
 TICK_S = 0.05
 MAX_START_WAIT_S = 60.0

@@ -6,8 +6,8 @@ from itertools import takewhile
 from math import inf
 
 from runner.judge.findings.finding import Answer
-from runner.judge.live import LATER_S, LiveJudge
-from runner.judge.live_recovery import LiveRecovery
+from runner.judge.live.live_judge import LATER_S, LiveJudge
+from runner.judge.live.live_recovery import LiveRecovery
 from runner.plan.model import Plan, PlannedOccurrence
 
 LATE_WINDOW_S = 5.0

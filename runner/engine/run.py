@@ -38,7 +38,7 @@ from runner.records.events.writing import emit
 from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import DirectoryError, RunDirectory, folder_name
 from runner.records.verdict import Verdict
-from runner.scenario.chaostoolkit_settings import without_secrets
+from runner.scenario.document.chaostoolkit_settings import without_secrets
 from runner.scenario.loader import load
 from runner.scenario.model import Scenario
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from runner.judge.host_stalls import aftermath_s
-from runner.judge.live import LiveJudge
+from runner.judge.excuses.host_stalls import aftermath_s
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.predicates.predicate import Answer
 

@@ -11,13 +11,13 @@ from runner.engine.control.state import RunControl
 from runner.engine.scheduler import Scheduler
 from runner.engine.wait_notices import WaitNotices
 from runner.engine.workloads import WorkloadController
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.networks.base import Driver, group_of
 from runner.plan.descriptions import format_time
 from runner.records.events.run import EndCause, ProgressEvent
 from runner.records.events.writing import Write, emit
+from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import All, Is, Named, Scenario, That
-from runner.scenario.windows import within_and_hold
 
 
 class SteadyStateContext(Protocol):

@@ -6,7 +6,7 @@ from dataclasses import replace
 from math import inf
 
 from runner.engine.scheduler import INTERACTIVE_LEAD_S
-from runner.judge.live import LATER_S, LiveJudge
+from runner.judge.live.live_judge import LATER_S, LiveJudge
 from runner.plan import planner, step_order
 from runner.plan.model import Plan, PlannedOccurrence, StopsEnd
 

@@ -18,16 +18,16 @@ from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_actio
 from runner.engine.scheduler import LEAD_S
 from runner.engine.stop_wait import with_ended_stops
 from runner.engine.wait_notices import WaitNotices
-from runner.judge.expressions import restrict_to
 from runner.judge.findings.finding import Answer, Finding
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
+from runner.judge.signals.expressions import restrict_to
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.records.events.evidence import PostponedEvent
 from runner.records.events.run import ProgressEvent, TriggerEvent
 from runner.records.events.writing import Write, emit
+from runner.scenario.checks.windows import wait_deadline
 from runner.scenario.model import Abort, Step, That
-from runner.scenario.windows import wait_deadline
 
 REDRAW_S = 0.6
 """Targets are redrawn at the last sample before an occurrence, so that it starts on time."""

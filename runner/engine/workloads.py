@@ -29,8 +29,8 @@ from runner.records.events.nodes import ProblemEvent
 from runner.records.events.run import ProgressEvent
 from runner.records.events.workloads import HostClock, LoadControlEvent, SoughtEvent, WorkloadEvent
 from runner.records.events.writing import emit, relay
+from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import Scenario
-from runner.scenario.windows import within_and_hold
 from runner.workload.bitset import complement, parse_ranges
 from runner.workload.config import Workload
 

@@ -9,11 +9,21 @@ from dataclasses import dataclass, field, replace
 from itertools import islice, product, takewhile
 from math import inf
 
-from runner.judge import doubts, forced_stops, recovery, standard_results
-from runner.judge.causes import as_written
-from runner.judge.containers import container_failures, excused_incidents, unexcused
+from runner.judge.claims.fault_verification import Proof, prove
+from runner.judge.claims.optional_faults import required_proofs
 from runner.judge.decision.view import View
-from runner.judge.expressions import (
+from runner.judge.excuses import doubts, forced_stops
+from runner.judge.excuses.host_stalls import HostStalls
+from runner.judge.excuses.run_excuses import RunExcuses
+from runner.judge.figures import recovery
+from runner.judge.figures.failover import Grace, failover, graces, missed_deadline
+from runner.judge.figures.peer_comparison import PeerComparisons
+from runner.judge.figures.propagation import propagation_stats
+from runner.judge.figures.workload_stats import workload_stats
+from runner.judge.findings.logic import SEVERITY
+from runner.judge.observed.block_interval import Interval
+from runner.judge.observed.snapshot import Snapshot
+from runner.judge.signals.expressions import (
     conjuncts,
     facts_needing_interval,
     is_safety,
@@ -21,46 +31,38 @@ from runner.judge.expressions import (
     random_facts,
     required_facts,
 )
-from runner.judge.failover import Grace, failover, graces, missed_deadline
-from runner.judge.failure_context import with_context
-from runner.judge.fault_verification import Proof, prove
-from runner.judge.findings.logic import SEVERITY
-from runner.judge.frame import Frame
-from runner.judge.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
-from runner.judge.host_stalls import HostStalls
-from runner.judge.incidents import incidents, stop_verdicts
-from runner.judge.lost_chain import lost_chain
-from runner.judge.observed.block_interval import Interval
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.optional_faults import required_proofs
-from runner.judge.outcome import caveats, conclude, gaps, remedies
-from runner.judge.peer_comparison import PeerComparisons
-from runner.judge.propagation import propagation_stats
-from runner.judge.query_failures import QueryFailures
-from runner.judge.recovery_result import late_recovery
-from runner.judge.run_excuses import RunExcuses
-from runner.judge.sample_results import Resolution
-from runner.judge.standard_frames import StandardFrame, standard_frames
+from runner.judge.signals.sample_results import Resolution
+from runner.judge.standard import standard_results
+from runner.judge.standard.lost_chain import lost_chain
+from runner.judge.standard.standard_frames import StandardFrame, standard_frames
+from runner.judge.standard.switched_off import switched_off
+from runner.judge.standard.unchecked_damage import UncheckedDamage
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.node_timeline import BEFORE_S
 from runner.judge.state.occurrences import Event
-from runner.judge.stop_conditions import WatchedCondition, conditions
-from runner.judge.switched_off import switched_off
-from runner.judge.unchecked_damage import UncheckedDamage
-from runner.judge.window import Window
-from runner.judge.window_bounds import as_checked, frames_of
-from runner.judge.window_result import resolve
-from runner.judge.workload_stats import workload_stats
+from runner.judge.verdict.causes import as_written
+from runner.judge.verdict.containers import container_failures, excused_incidents, unexcused
+from runner.judge.verdict.failure_context import with_context
+from runner.judge.verdict.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
+from runner.judge.verdict.incidents import incidents, stop_verdicts
+from runner.judge.verdict.outcome import caveats, conclude, gaps, remedies
+from runner.judge.verdict.query_failures import QueryFailures
+from runner.judge.windows.frame import Frame
+from runner.judge.windows.recovery_wording import late_recovery
+from runner.judge.windows.stop_conditions import WatchedCondition, conditions
+from runner.judge.windows.window import Window
+from runner.judge.windows.window_bounds import as_checked, frames_of
+from runner.judge.windows.window_result import resolve
 from runner.networks.protocol import CHECKS
 from runner.plan.control_trial import control_expectations
 from runner.predicates.predicate import Answer
 from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
-from runner.scenario.layers import declarations
+from runner.scenario.checks.standard_checks import RECOVERY, bind, standard_checks
+from runner.scenario.checks.windows import HOLD_S, within_and_hold
 from runner.scenario.model import All, Expectation, Scenario, That
-from runner.scenario.standard_checks import RECOVERY, bind, standard_checks
-from runner.scenario.windows import HOLD_S, within_and_hold
+from runner.scenario.observers.layers import declarations
 
 _CLOSING_EVENTS = frozenset(["sample", "missed", "audit", "heal", "anew", "end"])
 

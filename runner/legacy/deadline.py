@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from runner.judge.findings.finding import Answer
-from runner.judge.recovery_result import resolve_recovery
-from runner.judge.sample_results import POLL_MORE as POLL_MORE
-from runner.judge.sample_results import Resolution, SampleResult
-from runner.judge.window import Track, Window
+from runner.judge.signals.sample_results import POLL_MORE as POLL_MORE
+from runner.judge.signals.sample_results import Resolution, SampleResult
+from runner.judge.windows.recovery_wording import resolve_recovery
+from runner.judge.windows.window import Track, Window
 
 resolve_deadline = resolve_recovery
 

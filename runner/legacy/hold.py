@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from runner.judge.sample_results import EPSILON, SampleResult
+from runner.judge.signals.sample_results import EPSILON, SampleResult
 from runner.predicates.predicate import Answer, Finding
 
 

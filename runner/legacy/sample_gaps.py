@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from runner.judge.findings.finding import Answer, Finding
 from runner.judge.observed.visibility import Span, exceeds_resolution
-from runner.judge.sample_results import EPSILON, NOT_SAMPLED, SampleResult
+from runner.judge.signals.sample_results import EPSILON, NOT_SAMPLED, SampleResult
 
 
 def without_excused_gaps(

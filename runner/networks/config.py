@@ -164,7 +164,7 @@ class DriverKeys(Values):
     instead: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     """Required key → alternative keys, any of which can replace it."""
     groups: ClassVar[type[DiscoveredGroup] | None] = None
-    """The group model of a driver with discovery; None selects ``runner.scenario.groups``."""
+    """The group model of a driver with discovery; None selects ``runner.scenario.networks.groups``."""
     starts_nodes: ClassVar[bool] = False
     """Whether the driver starts nodes instead of attaching to existing ones."""
     here: ClassVar[bool] = False

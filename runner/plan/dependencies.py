@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from runner.plan.model import Plan
-from runner.scenario.references import names_in
+from runner.scenario.document.references import names_in
 
 
 def step_dependencies(plan: Plan) -> dict[str, frozenset[str]]:

@@ -16,8 +16,8 @@ from runner.plan import planner as planning
 from runner.plan.dependencies import step_dependencies
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.scenario import Problem, load
+from runner.scenario.checks.standard_checks import bind
 from runner.scenario.model import Limits, Scenario, Step
-from runner.scenario.standard_checks import bind
 from runner.scenario.validation import RESOLVED, STANDARD
 
 

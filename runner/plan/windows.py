@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from runner.plan.model import Plan
 from runner.plan.spans import round_time
+from runner.scenario.checks.windows import window_times
 from runner.scenario.model import Expectation
-from runner.scenario.windows import window_times
 
 
 @dataclass(frozen=True)

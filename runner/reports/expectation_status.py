@@ -13,17 +13,17 @@ from math import inf
 from typing import Any
 
 from runner.engine.wait_notices import ANNOUNCE_AFTER_S, REPEAT_S
-from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, leaves
-from runner.judge.live import ExpectationStatus as Pending
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import ExpectationStatus as Pending
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.observed.visibility import RESOLUTION_S
-from runner.judge.window_bounds import EDGE_S
+from runner.judge.signals.expressions import awaits_witness, conjuncts, is_cumulative, leaves
+from runner.judge.windows.window_bounds import EDGE_S
 from runner.predicates.logs.log import REPORT_LAG_S
 from runner.predicates.predicate import Answer
 from runner.reports.formatting import format_duration
+from runner.scenario.checks.standard_checks import HOLD_S, bind
+from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import All, Expectation, Named, Scenario, That
-from runner.scenario.standard_checks import HOLD_S, bind
-from runner.scenario.windows import within_and_hold
 
 EVERY_S = 1.0
 """Evaluation interval for more than ``SMALL_NETWORK`` nodes. Smaller ones are evaluated at every sample."""

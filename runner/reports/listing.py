@@ -12,7 +12,7 @@ from runner.engine.control.client import is_listening
 from runner.networks.regions import region_sets
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict_file import read_verdict
-from runner.scenario.yaml_parser import MAX_BYTES, read
+from runner.scenario.document.yaml_parser import MAX_BYTES, read
 
 
 def scenario_rows(folder: Path) -> list[dict[str, Any]]:

@@ -14,10 +14,11 @@ from typing import Any, Protocol
 
 from faults.fault import NodeInfo
 from runner.networks.base import Missing
-from runner.scenario import discovery, overrides, parameters, yaml_parser
-from runner.scenario.chaostoolkit_settings import is_toolkit_syntax
+from runner.scenario.document import overrides, parameters, yaml_parser
+from runner.scenario.document.chaostoolkit_settings import is_toolkit_syntax
+from runner.scenario.document.nesting import nesting_hint
 from runner.scenario.model import Network, Scenario
-from runner.scenario.nesting import nesting_hint
+from runner.scenario.networks import discovery
 from runner.scenario.problems import Loc, Position, Problem, Report, sort_problems, typo_hint_at
 from runner.scenario.validation import RESOLVED, Checker
 

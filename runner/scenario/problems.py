@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-from runner.scenario.synonyms import synonym_among
+from runner.scenario.document.synonyms import synonym_among
 
 MAX_CANDIDATES = 200
 """The maximum number of candidates compared for a spelling suggestion."""

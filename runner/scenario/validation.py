@@ -16,36 +16,45 @@ import runner.predicates.predicate
 from faults.fields import Duration, format_value
 from runner.networks.protocol import CHECKS
 from runner.records.standard_checks import Derived
-from runner.scenario import overrides, parameters
-from runner.scenario.chaostoolkit_settings import KEY, read_toolkit
-from runner.scenario.expectations import ParsedExpectation, read_abort, read_expectation, with_default_names
-from runner.scenario.gate_settings import check_gate_settings
-from runner.scenario.genesis import check_protocol_times
-from runner.scenario.links import check_links
-from runner.scenario.model import Abort, Limits, Scenario, Toolkit
-from runner.scenario.name_resolution import (
+from runner.scenario.checks.expectations import (
+    ParsedExpectation,
+    read_abort,
+    read_expectation,
+    with_default_names,
+)
+from runner.scenario.checks.predicates import read_condition
+from runner.scenario.checks.waivers import check_waivers
+from runner.scenario.document import overrides, parameters
+from runner.scenario.document.chaostoolkit_settings import KEY, read_toolkit
+from runner.scenario.document.name_resolution import (
     Names,
     check_definitions,
     check_mentions,
     collect_names,
     name_steps,
 )
-from runner.scenario.network import ParsedNetwork, read_network, read_standard_fields
-from runner.scenario.node_variables import check_templates
-from runner.scenario.parse_context import Context
-from runner.scenario.plugin_usage import PluginUsage
-from runner.scenario.predicates import read_condition
+from runner.scenario.document.parse_context import Context
+from runner.scenario.document.pydantic_errors import quoted_number, validate_model
+from runner.scenario.document.sweep import read_sweep
+from runner.scenario.document.top_level import FORMATS, TOP_KEYS, StandardFields, TopFields
+from runner.scenario.files.plugin_usage import PluginUsage
+from runner.scenario.model import Abort, Limits, Scenario, Toolkit
+from runner.scenario.networks.gate_settings import check_gate_settings
+from runner.scenario.networks.genesis import check_protocol_times
+from runner.scenario.networks.links import check_links
+from runner.scenario.networks.network import ParsedNetwork, read_network, read_standard_fields
+from runner.scenario.networks.node_variables import check_templates
+from runner.scenario.networks.versions import check_upgrades
 from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all
-from runner.scenario.pydantic_errors import quoted_number, validate_model
-from runner.scenario.steps import ParsedStep, read_step
-from runner.scenario.sweep import read_sweep
-from runner.scenario.target_checks import check_choices, node_infos
-from runner.scenario.timing_checks import check_phases, check_times
-from runner.scenario.top_level import FORMATS, TOP_KEYS, StandardFields, TopFields
-from runner.scenario.twin_steps import check_twins, with_twin_keys
-from runner.scenario.versions import check_upgrades
-from runner.scenario.waivers import check_waivers
-from runner.scenario.workload_checks import check_availability, check_waiting, check_workload_predicates
+from runner.scenario.timeline.steps import ParsedStep, read_step
+from runner.scenario.timeline.target_checks import check_choices, node_infos
+from runner.scenario.timeline.timing_checks import check_phases, check_times
+from runner.scenario.timeline.twin_steps import check_twins, with_twin_keys
+from runner.scenario.workloads.workload_checks import (
+    check_availability,
+    check_waiting,
+    check_workload_predicates,
+)
 from runner.workload.config import Workload
 
 RESOLVED = "resolved"
@@ -173,7 +182,7 @@ class Checker:
         )
         if not (checks or scenario.network.standard_units):
             return scenario
-        from runner.scenario.standard_checks import bind  # the predicates are slow to import
+        from runner.scenario.checks.standard_checks import bind  # the predicates are slow to import
 
         return bind(scenario, Derived())
 
@@ -204,7 +213,7 @@ class Checker:
 
     def _load_predicate_files(self, files: str | list[str] | None, *, allow_exec: bool) -> None:
         if files:
-            from runner.scenario.predicate_files import read_predicate_files
+            from runner.scenario.files.predicate_files import read_predicate_files
 
             read_predicate_files(files, self.context, allow_exec=allow_exec)
 
@@ -261,7 +270,7 @@ class Checker:
     def _read_workload(self, variables: Collection[str]) -> tuple[Workload, ...]:
         if "workload" not in self.data:
             return ()
-        from runner.scenario.workload import read_workload  # its models are slow to import
+        from runner.scenario.workloads.workload import read_workload  # its models are slow to import
 
         return read_workload(self.data["workload"], ("workload",), self.context, variables)
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from runner.judge.figures.propagation import Spread, spreads
 from runner.judge.judge import index_of
-from runner.judge.propagation import Spread, spreads
 from runner.judge.state.history import History
 from runner.judge.state.occurrences import Event
 from runner.scenario.model import Scenario

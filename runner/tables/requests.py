@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from runner.judge.figures.workload_stats import confirmed_losses
 from runner.judge.state.index import JournalIndex
-from runner.judge.workload_stats import confirmed_losses
 from runner.workload.history import ACKNOWLEDGED, REFUSED, UNRECORDED, WorkloadHistory, latency_ms
 from runner.workload.losses import union
 

@@ -22,8 +22,8 @@ from pathlib import Path
 from runner.campaigns.explore import pace
 from runner.campaigns.explore.report import read_search
 from runner.campaigns.explore.trials import stored_verdict
-from runner.judge.early_result import is_proved
 from runner.judge.findings.spans import Spans
+from runner.judge.live.early_result import is_proved
 from runner.records.journal import Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict

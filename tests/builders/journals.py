@@ -6,8 +6,8 @@ from typing import Any
 
 from faults.fault import Fault
 from faults.fields import Moment, parse_duration
-from runner.judge.expressions import evaluate
 from runner.judge.judge import view_of
+from runner.judge.signals.expressions import evaluate
 from runner.judge.state.history import History
 from runner.predicates.predicate import Finding, catalogue
 from runner.predicates.probe import Probe

@@ -20,7 +20,7 @@ from runner.networks import program_lookup
 from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes import api_client as api
 from runner.networks.kubernetes import kubeconfig, rbac
-from runner.scenario import bundled_examples
+from runner.scenario.files import bundled_examples
 from tests.cluster import images, lifecycle
 
 if TYPE_CHECKING:

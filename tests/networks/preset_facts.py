@@ -1,6 +1,6 @@
 """The facts that nodes reported in a trial, and those that their preset declares."""
 
-from runner.scenario.observe import facts_of, preset
+from runner.scenario.observers.observe import facts_of, preset
 
 
 def promised(name):

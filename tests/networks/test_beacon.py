@@ -7,7 +7,7 @@ import json
 import pytest
 
 from runner.observers.http_json import http
-from runner.scenario.observe import preset
+from runner.scenario.observers.observe import preset
 from tests.networks.preset_facts import promised
 
 pytestmark = pytest.mark.quick

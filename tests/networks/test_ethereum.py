@@ -16,7 +16,7 @@ from runner.networks.base import describe_nodes
 from runner.observers.facts import read
 from runner.plan import planner
 from runner.scenario import load
-from runner.scenario.observe import preset
+from runner.scenario.observers.observe import preset
 from tests.system.conftest import ROOT
 
 EXAMPLE = ROOT / "scenarios" / "ethereum"

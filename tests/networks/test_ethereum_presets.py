@@ -13,7 +13,7 @@ from runner.engine.probe.observers import ObserverProbe
 from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.facts import is_optional
 from runner.scenario.model import Group
-from runner.scenario.observe import preset
+from runner.scenario.observers.observe import preset
 from tests.networks.preset_facts import promised
 
 pytestmark = pytest.mark.quick

@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from runner.networks import program_lookup as found
-from runner.scenario import bundled_examples
+from runner.scenario.files import bundled_examples
 from tests.networks import program_installer
 
 ROOT = Path(__file__).resolve().parents[2]

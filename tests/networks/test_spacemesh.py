@@ -7,7 +7,7 @@ import tarfile
 import pytest
 
 from runner.observers.facts import read
-from runner.scenario.observe import preset
+from runner.scenario.observers.observe import preset
 from tests.networks.conftest import verdicts
 from tests.networks.preset_facts import promised
 from tests.system.conftest import ROOT

@@ -4,7 +4,7 @@ import pytest
 
 from runner.observers.prometheus import prometheus
 from runner.scenario import load
-from runner.scenario.observe import preset
+from runner.scenario.observers.observe import preset
 
 pytestmark = pytest.mark.quick
 STORED = "resolved: {file: s.yaml, folder: /trial, home: /trial, parameters: {}}\n"

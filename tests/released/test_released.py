@@ -10,7 +10,7 @@ import pytest
 
 from runner.cli.main import main
 from runner.judge.blind_spots import analysis
-from runner.scenario.json_schema import schema
+from runner.scenario.reference.json_schema import schema
 from tests.released.corrections import CORRECTIONS, Correction
 from tests.released.widening import Widening
 

@@ -6,9 +6,9 @@ import tarfile
 import pytest
 
 import seatrial
+from runner.judge.figures.workload_stats import workload_stats
 from runner.judge.judge import index_of
 from runner.judge.state.history import History
-from runner.judge.workload_stats import workload_stats
 from runner.records.journal import Reader
 from tests.released.test_released import HERE, RUNS, stored  # noqa: F401 - a fixture
 

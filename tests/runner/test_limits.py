@@ -19,9 +19,12 @@ from runner.networks.inventory.host import InventoryError
 from runner.observers import peer_lists
 from runner.plan.planner import PlanError, make
 from runner.plan.validate import size_limits
-from runner.scenario import load, model, predicates, workload_fields, yaml_parser
-from runner.scenario.observe_fields import ObserveFields
-from runner.scenario.topology import MAX_FILE_BYTES, MAX_FILE_EDGES
+from runner.scenario import load, model
+from runner.scenario.checks import predicates
+from runner.scenario.document import yaml_parser
+from runner.scenario.networks.topology import MAX_FILE_BYTES, MAX_FILE_EDGES
+from runner.scenario.observers.observe_fields import ObserveFields
+from runner.scenario.workloads import workload_fields
 
 LIMITS = {
     "Scenario, network": size_text(yaml_parser.MAX_BYTES),

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from runner.engine.run import RunOptions, run_scenario
-from runner.judge.fault_effects import EFFECT
+from runner.judge.claims.fault_effects import EFFECT
 from runner.networks import local
 from runner.networks.agents import state_directories
 from runner.records.journal import Reader

@@ -10,7 +10,7 @@ from typing import Any
 
 from faults.agent.monitor.logs.tail import Tail
 from runner.engine.observe.logs import LogFollower
-from runner.judge.expressions import patterns
+from runner.judge.signals.expressions import patterns
 from runner.scenario.model import Scenario
 from tests.truth.scenarios import driver_of
 from tests.truth.timeline import time_of

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from runner.engine.observe.polling import Observation
-from runner.judge.expressions import patterns, probes
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
+from runner.judge.signals.expressions import patterns, probes
 from runner.networks.description import UdpPeering
 from runner.scenario.model import Scenario
 from tests.truth.faults import Event, event, fault_events, stall_events

@@ -10,10 +10,10 @@ from typing import Any
 
 from faults.fault import NodeInfo
 from runner.predicates.predicate import catalogue
-from runner.scenario.expectations import read_expectation, with_default_names
+from runner.scenario.checks.expectations import read_expectation, with_default_names
+from runner.scenario.document.parse_context import Context
 from runner.scenario.loader import load
 from runner.scenario.model import Scenario
-from runner.scenario.parse_context import Context
 from runner.scenario.problems import Position, Report
 from tests.truth.expectations import Expectation, points_needed
 from tests.truth.timeline import STEP

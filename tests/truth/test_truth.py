@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge import signals, window_result, window_rules
 from runner.judge.decision import observations, soundness
 from runner.judge.findings.spans import ALWAYS, Spans
+from runner.judge.signals import signal as signals
+from runner.judge.windows import window_result, window_rules
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
@@ -208,7 +209,7 @@ def test_a_planted_defect_that_an_expectation_forbids_never_yields_held():
 @pytest.mark.timeout(600)
 def test_a_planted_defect_exposes_a_judge_that_ignores_relapses(monkeypatch, capsys):
     monkeypatch.setattr(*DISABLED_RULES["recovery lasts: relapse"][:3])
-    monkeypatch.setattr("runner.judge.evaluator.Evaluation.ends_failing", lambda *_: False)
+    monkeypatch.setattr("runner.judge.windows.evaluator.Evaluation.ends_failing", lambda *_: False)
     assert main(["--planted", "1", "--first-seed", "16"]) == 1
     seed = capsys.readouterr().out.split("--replay-planted ")[1].split()[0]
     assert main(["--replay-planted", seed, "--journal"]) == 1

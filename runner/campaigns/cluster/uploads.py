@@ -15,7 +15,7 @@ from runner.campaigns.errors import SetupError
 from runner.input_files import size_text
 from runner.limits import MAX_DATA_BYTES
 from runner.networks.description import NAME_END
-from runner.scenario.referenced_files import members, references
+from runner.scenario.files.referenced_files import members, references
 
 if TYPE_CHECKING:
     from runner.scenario.model import Scenario

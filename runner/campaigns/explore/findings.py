@@ -13,7 +13,7 @@ from runner.campaigns.explore.step_names import readable, readable_names, rename
 from runner.campaigns.explore.symptoms import Symptom
 from runner.campaigns.explore.trials import AWAIT_SYNC
 from runner.chaostoolkit.translation.yaml_writer import comment
-from runner.judge.early_result import is_proved
+from runner.judge.live.early_result import is_proved
 from runner.records.verdict import FaultVerdict
 
 FILE = "search.json"

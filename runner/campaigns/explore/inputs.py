@@ -28,11 +28,11 @@ from runner.campaigns.explore.search_space import (
 )
 from runner.campaigns.model import Reset
 from runner.engine.recovery_wait import LATE_WINDOW_S
-from runner.judge.expressions import required_facts
-from runner.scenario import yaml_parser as text
+from runner.judge.signals.expressions import required_facts
+from runner.scenario.checks.windows import within_and_hold
+from runner.scenario.document import yaml_parser as text
 from runner.scenario.model import Network, Scenario
-from runner.scenario.observe import facts_of, queries_of
-from runner.scenario.windows import within_and_hold
+from runner.scenario.observers.observe import facts_of, queries_of
 
 MAX_VARIANTS = 50
 """The most combinations of a step's options that are checked for one that can be planned."""

@@ -12,7 +12,7 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from runner.campaigns.explore.pace import fault_span
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.observed.snapshot import Snapshot
 from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict

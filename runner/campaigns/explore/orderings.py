@@ -8,8 +8,8 @@ from itertools import pairwise, product
 
 from runner.campaigns.explore.pace import claimed_leaders
 from runner.campaigns.explore.search_space import GeneratedStep, Schedule, SearchSpace
-from runner.judge.early_result import is_proved
-from runner.judge.live import LiveJudge
+from runner.judge.live.early_result import is_proved
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict
 from runner.scenario.model import Scenario

@@ -11,8 +11,8 @@ from typing import Any, NamedTuple
 from faults.node_references import resolve_node_reference
 from runner.campaigns.explore.search_space import Schedule, SearchSpace
 from runner.judge.decision.targets import Roster
-from runner.judge.live import LiveJudge
-from runner.judge.live_recovery import LiveRecovery
+from runner.judge.live.live_judge import LiveJudge
+from runner.judge.live.live_recovery import LiveRecovery
 from runner.judge.observed.snapshot import Snapshot
 from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict

@@ -45,12 +45,12 @@ from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, 
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import AWAIT_SYNC, Interrupted, SearchError, Trial
-from runner.judge.early_result import is_proved
-from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
+from runner.judge.excuses.host_stalls import REMEDY as MORE_RESOURCES
+from runner.judge.live.early_result import is_proved
 from runner.records.run_directory import RunDirectory
 from runner.records.standard_checks import Derived
 from runner.records.verdict import FaultVerdict
-from runner.scenario.standard_checks import bind
+from runner.scenario.checks.standard_checks import bind
 
 __all__ = [
     "CONFIRMATION_RUNS", "FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search",

@@ -10,7 +10,7 @@ from typing import Any, Literal
 
 from faults.fields import parse_duration
 from runner.scenario.model import Network
-from runner.scenario.steps import STEP_KEYS
+from runner.scenario.timeline.steps import STEP_KEYS
 
 ANY = "any"
 AFTER_HEAL_S = (0.1, 0.3, 0.6, 0.9, 1.5)

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from runner.judge.findings.share import names
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.state.occurrences import Event
 from runner.networks.drivers import nodes_of
 from runner.predicates.service.available import Available

@@ -26,9 +26,9 @@ from runner.engine.early_end import EarlyEndMode
 from runner.engine.run import RunOptions
 from runner.engine.trial_request import TrialRequest
 from runner.input_files import read_json
-from runner.judge.host_stalls import REMEDY as MORE_RESOURCES
-from runner.judge.outcome import UNVERIFIED
+from runner.judge.excuses.host_stalls import REMEDY as MORE_RESOURCES
 from runner.judge.state.occurrences import Event
+from runner.judge.verdict.outcome import UNVERIFIED
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory, folder_name

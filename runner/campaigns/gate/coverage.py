@@ -10,7 +10,7 @@ from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, short_list
 from runner.campaigns.model import Result
 from runner.judge.blind_spots.remedies import for_unobserved
-from runner.judge.host_stalls import REMEDY
+from runner.judge.excuses.host_stalls import REMEDY
 from runner.records.blind_spots import ALWAYS, INCLUDED
 from runner.reports.blind_spots import not_checked
 from runner.reports.digest.wording import NOUNS

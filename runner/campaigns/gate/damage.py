@@ -9,7 +9,7 @@ from typing import Any
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Result
-from runner.judge.unchecked_damage import KINDS
+from runner.judge.standard.unchecked_damage import KINDS
 from runner.records.blind_spots import Incident
 from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.verdict import Verdict

@@ -11,7 +11,7 @@ from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 from faults.fields import NUMBER, Duration, DurationField, NamesField, Values, as_list, format_value, problem
 from runner.campaigns.gate.candidate.adaptations import Adaptation
 from runner.limits import MAX_JOBS, MAX_TRIALS
-from runner.scenario.top_level import FORMATS, TITLE
+from runner.scenario.document.top_level import FORMATS, TITLE
 
 MAX_GATE_TRIALS = MAX_TRIALS
 

@@ -27,13 +27,13 @@ from runner.campaigns.model import Gate, Reset, Rules, Series
 from runner.networks.deploy.variables import is_isolated
 from runner.networks.drivers import driver_keys
 from runner.records.blind_spots import DEFECTS
-from runner.scenario import yaml_parser
+from runner.scenario.document import yaml_parser
+from runner.scenario.document.overrides import read_file
+from runner.scenario.document.parameters import format_scalar
+from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.loader import Discovery, load, report_null_values
 from runner.scenario.model import Network, Scenario
-from runner.scenario.overrides import read_file
-from runner.scenario.parameters import format_scalar
 from runner.scenario.problems import Loc, Problem, Report, nearest_or_all, sort_problems, typo_hint_at
-from runner.scenario.pydantic_errors import validate_model
 
 LAST = "last"
 """The ``baseline`` value that selects the latest launched gate of the same name."""

@@ -13,7 +13,7 @@ from runner.campaigns.model import Series
 from runner.networks.drivers import nodes_of
 from runner.plan.model import PlanError
 from runner.plan.planner import make
-from runner.scenario import overrides, yaml_parser
+from runner.scenario.document import overrides, yaml_parser
 from runner.scenario.loader import DiscoveredNodes, Discovery, Loaded, load
 from runner.scenario.model import Network, Scenario
 

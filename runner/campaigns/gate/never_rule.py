@@ -7,12 +7,12 @@ from dataclasses import replace
 from functools import lru_cache
 
 from runner.input_files import read_bytes
-from runner.judge.expressions import is_irreversible
 from runner.judge.judge import judge
+from runner.judge.signals.expressions import is_irreversible
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict
-from runner.scenario import yaml_parser
+from runner.scenario.document import yaml_parser
 from runner.scenario.loader import load
 from runner.scenario.model import All, Expectation, Named, Not, Scenario, That
 

@@ -16,7 +16,7 @@ from runner.campaigns.statistics import MIN_TRIALS, SIGNIFICANCE_LEVEL, Comparis
 from runner.campaigns.trial_identity import Identity, conflicts, differences
 from runner.records.time_format import digits
 from runner.reports.formatting import count, format_sampled
-from runner.scenario.command_files import SYSTEM
+from runner.scenario.files.command_files import SYSTEM
 
 Status = Literal["passed", "failed", "not evaluated", "not applicable"]
 INPUTS, RECORDS, SLOWER = "inputs", "records", "slower"

@@ -14,7 +14,7 @@ from typing import Any, NoReturn
 import yaml
 
 from runner import yaml_size
-from runner.scenario.yaml_parser import MAX_BYTES
+from runner.scenario.document.yaml_parser import MAX_BYTES
 from runner.yaml_size import MAX_DEPTH, MAX_VALUES
 
 DEPTH = MAX_DEPTH - 10

@@ -18,9 +18,9 @@ from runner.chaostoolkit.step_arguments import arguments_of, unescape_dollars
 from runner.chaostoolkit.translation.definitions import inline_definitions, mentions
 from runner.chaostoolkit.translation.omission import Omission
 from runner.chaostoolkit.translation.step_order import in_order, without
-from runner.scenario.chaostoolkit_settings import variables
+from runner.scenario.document.chaostoolkit_settings import variables
 from runner.scenario.model import Scenario, Step
-from runner.scenario.steps import TIMELINE_ONLY
+from runner.scenario.timeline.steps import TIMELINE_ONLY
 from runner.scenario.validation import RESOLVED, STANDARD
 
 TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}

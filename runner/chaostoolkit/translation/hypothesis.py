@@ -18,7 +18,7 @@ from runner.chaostoolkit.translation import third_party
 from runner.chaostoolkit.translation.method import seconds
 from runner.chaostoolkit.translation.omission import Omission
 from runner.predicates.probe import Probe
-from runner.scenario.windows import BEFORE_WITHIN_S
+from runner.scenario.checks.windows import BEFORE_WITHIN_S
 
 STEADY = "steady_state"
 """The name of the hypothesis in the scenario's ``define``."""

@@ -22,9 +22,9 @@ from runner.chaostoolkit.translation.hypothesis import STEADY, Hypothesis
 from runner.chaostoolkit.translation.method import Method
 from runner.chaostoolkit.translation.omission import Omission
 from runner.scenario import load
-from runner.scenario.chaostoolkit_settings import ControlFields
-from runner.scenario.name_resolution import AMOUNTS, RESERVED
-from runner.scenario.top_level import TOP_KEYS
+from runner.scenario.document.chaostoolkit_settings import ControlFields
+from runner.scenario.document.name_resolution import AMOUNTS, RESERVED
+from runner.scenario.document.top_level import TOP_KEYS
 from runner.scenario.validation import RESOLVED
 
 PLACEHOLDER_NETWORK = {

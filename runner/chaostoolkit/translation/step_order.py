@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from faults.fields import Duration, Moment
-from runner.scenario.expectations import split_occurrence
+from runner.scenario.checks.expectations import split_occurrence
 from runner.scenario.model import Scenario, Step
 
 

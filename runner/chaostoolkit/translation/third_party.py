@@ -14,8 +14,8 @@ from faults.activity import Activity
 from faults.chaostoolkit_fields import HttpProvider, ProcessProvider, Provider, PythonProvider
 from runner.chaostoolkit.translation.omission import Omission
 from runner.predicates.probe import Probe
+from runner.scenario.document.pydantic_errors import keys_of, validate_model
 from runner.scenario.problems import Loc, Position, Report
-from runner.scenario.pydantic_errors import keys_of, validate_model
 
 _PROVIDERS: Mapping[Any, type[Provider]] = {
     "python": PythonProvider,

@@ -52,7 +52,8 @@ def is_gate(file: Path) -> bool:
                 return False
     except OSError:
         return False
-    from runner.scenario import loader, yaml_parser
+    from runner.scenario import loader
+    from runner.scenario.document import yaml_parser
 
     with file.open("rb") as text:
         return loader.is_gate(yaml_parser.read(text.read(yaml_parser.MAX_BYTES + 1), str(file)).data)

@@ -7,7 +7,7 @@ from typing import Any
 
 from runner.engine.control.state import RequestRefused
 from runner.engine.control.timeline_handlers import Reply, TimelineContext
-from runner.judge.expressions import leaves, patterns, probes
+from runner.judge.signals.expressions import leaves, patterns, probes
 from runner.plan import edits
 from runner.plan.model import Plan
 from runner.records.events.run import CheckEvent

@@ -8,7 +8,7 @@ from runner.engine.control.state import RequestRefused
 from runner.plan.model import Plan
 from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes
 from runner.scenario.model import Network
-from runner.scenario.steps import TIMELINE_ONLY
+from runner.scenario.timeline.steps import TIMELINE_ONLY
 
 _REFUSAL = "cannot be injected into a live network: add it to the scenario's timeline"
 

@@ -15,7 +15,7 @@ from runner.engine.end_time import judged_at
 from runner.engine.interfaces import Timeline
 from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.triggers import Triggers
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.networks.base import Driver
 from runner.plan import edits
 from runner.plan.model import Plan
@@ -23,9 +23,9 @@ from runner.plan.planner import opens_at, why_open
 from runner.predicates.predicate import Answer
 from runner.records.events.run import AnewEvent, TriggerEvent
 from runner.records.events.writing import emit
-from runner.scenario import yaml_parser
+from runner.scenario.checks.windows import wait_deadline, within_and_hold
+from runner.scenario.document import yaml_parser
 from runner.scenario.model import Expectation, Scenario
-from runner.scenario.windows import wait_deadline, within_and_hold
 
 TIME_TOLERANCE_S = 0.002
 """Tolerance for matching a change to its scheduled time."""

@@ -19,7 +19,7 @@ from runner.engine.observe.height_schedule import HeightSchedule
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.sampler import Sampler
 from runner.engine.observe.udp_edges import UdpEdges
-from runner.judge.expressions import expressions, leaves
+from runner.judge.signals.expressions import expressions, leaves
 from runner.networks import command_variables
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
@@ -31,9 +31,9 @@ from runner.records.events.nodes import StartedEvent
 from runner.records.events.observations import NodeAudit, SampleEvent
 from runner.records.events.run import AnewEvent, RunEvent, SteadyEvent, StepEvent
 from runner.records.events.union import typed
-from runner.scenario.layers import declarations
 from runner.scenario.model import Named, Scenario
-from runner.scenario.request_steps import step_queries
+from runner.scenario.observers.layers import declarations
+from runner.scenario.timeline.request_steps import step_queries
 
 AUTH_FAILURES = ("status 401", "status 403", "TLS: ")
 """Responses that suggest that a node's credentials have changed."""

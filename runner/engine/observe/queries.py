@@ -23,8 +23,8 @@ from runner.observers.json_path import QUERIED_HEIGHT
 from runner.observers.observer import Observer, catalogue
 from runner.observers.prometheus import prometheus
 from runner.scenario.model import Observe, Scenario
-from runner.scenario.observe import DEVNET, queries_of
-from runner.scenario.observe_fields import MAX_TIMEOUT_S, MIN_TIMEOUT_S
+from runner.scenario.observers.observe import DEVNET, queries_of
+from runner.scenario.observers.observe_fields import MAX_TIMEOUT_S, MIN_TIMEOUT_S
 
 DEFAULT_EVERY_S = 0.5
 DEFAULT_PORT = "status"

@@ -25,7 +25,7 @@ from runner.plan.model import Plan, PlanError
 from runner.records import exit_codes
 from runner.records.run_directory import RunDirectory, folder_name
 from runner.scenario.model import Scenario, Toolkit
-from runner.scenario.observe import queries_of
+from runner.scenario.observers.observe import queries_of
 from runner.scenario.problems import nearest_or_all
 
 NODES_PER_GROUP = 10

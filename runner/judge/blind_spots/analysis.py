@@ -10,11 +10,11 @@ from runner.judge.blind_spots import remedies
 from runner.judge.blind_spots.guards import limit_s
 from runner.judge.blind_spots.periods import MOMENTARY, Period, Run, Site, length_s
 from runner.judge.blind_spots.search import EDGE_S, Search
+from runner.judge.excuses.host_stalls import REMEDY
 from runner.judge.findings.spans import Span, Spans
-from runner.judge.host_stalls import REMEDY
 from runner.judge.judge import gc_disabled, windows_of
 from runner.judge.planting.defects import Event, Events
-from runner.judge.window import Window
+from runner.judge.windows.window import Window
 from runner.records.blind_spots import ALWAYS, DEFECTS, BlindSpot, CaughtDefect, Defect
 from runner.records.verdict import Verdict
 from runner.scenario.model import Scenario

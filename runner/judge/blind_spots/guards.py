@@ -7,7 +7,7 @@ from math import inf
 from typing import NamedTuple
 
 from runner.judge.findings.spans import Span
-from runner.judge.sample_results import EPSILON
+from runner.judge.signals.sample_results import EPSILON
 
 
 class Guard(NamedTuple):

@@ -6,10 +6,10 @@ from collections.abc import Collection, Mapping, Sequence
 from math import floor
 
 from runner.judge.blind_spots.periods import MOMENTARY, Period, Run
-from runner.judge.causes import subject
-from runner.judge.expressions import leaves
 from runner.judge.observed.node_states import State
-from runner.judge.window import Window
+from runner.judge.signals.expressions import leaves
+from runner.judge.verdict.causes import subject
+from runner.judge.windows.window import Window
 from runner.records.blind_spots import ALWAYS, Defect
 
 _HEIGHT = "map 'height' in 'observe'"

@@ -14,8 +14,14 @@ from math import inf
 
 from runner.judge.blind_spots.guards import Guard, joined
 from runner.judge.blind_spots.periods import MOMENTARY, OF_CHAIN, Period, Run, Site, length_s
-from runner.judge.excuses import times_of
-from runner.judge.expressions import (
+from runner.judge.excuses.table import times_of
+from runner.judge.findings.spans import Span, Spans
+from runner.judge.judge import Part, judge
+from runner.judge.observed.node_states import Duty, State
+from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
+from runner.judge.planting.defects import Events, Planted
+from runner.judge.planting.plant import plant_symptom
+from runner.judge.signals.expressions import (
     awaits_witness,
     conjuncts,
     is_cumulative,
@@ -23,13 +29,7 @@ from runner.judge.expressions import (
     leaves,
     selecting_facts,
 )
-from runner.judge.findings.spans import Span, Spans
-from runner.judge.judge import Part, judge
-from runner.judge.observed.node_states import Duty, State
-from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
-from runner.judge.planting.defects import Events, Planted
-from runner.judge.planting.plant import plant_symptom
-from runner.judge.window import Window
+from runner.judge.windows.window import Window
 from runner.records.blind_spots import Defect
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.model import All, Is, Named, That

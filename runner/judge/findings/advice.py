@@ -1,4 +1,4 @@
-"""The parts of remedies that suit only some scenarios. ``runner.judge.remedies`` adapts them."""
+"""The parts of remedies that suit only some scenarios. ``runner.judge.verdict.remedies`` adapts them."""
 
 OR_ALLOW_GAPS = ", or allow gaps with 'missing'"
 LONGER_DEADLINE = "lengthen 'within'"

@@ -37,7 +37,7 @@ from runner.records.events.nodes import PlaceEvent, ProblemEvent
 from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent
 from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEvent, StepEvent
 from runner.records.events.union import typed
-from runner.scenario.windows import HOLD_S
+from runner.scenario.checks.windows import HOLD_S
 
 GAP = 2.5
 """The number of sampling intervals beyond which a gap between samples counts as unobserved."""

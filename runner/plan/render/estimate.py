@@ -9,8 +9,8 @@ from itertools import takewhile
 from runner.plan import planner, times
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
+from runner.scenario.checks.standard_checks import HOLD_S
 from runner.scenario.model import Step
-from runner.scenario.standard_checks import HOLD_S
 
 
 @dataclass(frozen=True)

@@ -8,9 +8,9 @@ from typing import Any
 
 from runner.networks.drivers import is_disposable
 from runner.plan.descriptions import format_time
+from runner.scenario.checks.standard_checks import standard_checks
+from runner.scenario.checks.waivers import conditions
 from runner.scenario.model import Expectation, Named, Scenario
-from runner.scenario.standard_checks import standard_checks
-from runner.scenario.waivers import conditions
 
 FINAL_STOP = "at the end, one node of each version that no step has stopped gracefully is stopped"
 

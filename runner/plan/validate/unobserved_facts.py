@@ -19,10 +19,10 @@ from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths
 from runner.plan.model import Plan
 from runner.predicates.facts.bounds import GRAPH_FACTS
-from runner.scenario.fact_types import COUNT_FACTS
-from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Is, Named, Not, That
-from runner.scenario.observe import facts_of, points_in, queries_of
+from runner.scenario.observers.fact_types import COUNT_FACTS
+from runner.scenario.observers.layers import declarations
+from runner.scenario.observers.observe import facts_of, points_in, queries_of
 
 HASH_PREDICATES = frozenset({"no_conflict", "prefix_intact"})
 """Predicates that compare hashes at heights."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from runner.judge.outcome import unproved_reason
+from runner.judge.verdict.outcome import unproved_reason
 from runner.records.verdict import FaultVerdict
 from runner.reports.digest.model import Detail, Item, Mark, Record
 from runner.reports.digest.passes import MAX_NAMED

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from runner.judge.unchecked_damage import KINDS
+from runner.judge.standard.unchecked_damage import KINDS
 from runner.records.exit_codes import NOT_HEALED
 from runner.records.verdict_file import read_verdict
 from runner.reports.blind_spots import NOT_ANALYSED

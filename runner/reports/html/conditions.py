@@ -12,8 +12,8 @@ from runner.plan import descriptions
 from runner.records.cause import Cause
 from runner.reports.formatting import truncate
 from runner.reports.html.log_reading import printable
+from runner.scenario.document.parameters import format_scalar
 from runner.scenario.model import Scenario
-from runner.scenario.parameters import format_scalar
 from runner.scenario.validation import RESOLVED
 
 MAX_CHARS = 240

@@ -14,11 +14,11 @@ from typing import Any
 from faults.bounds import is_point
 from runner.judge.decision.targets import Roster
 from runner.judge.decision.view import View
-from runner.judge.expressions import required_facts
 from runner.judge.judge import view_of
 from runner.judge.observed import graph_algorithms
 from runner.judge.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
 from runner.judge.observed.snapshot import NodeView, Snapshot
+from runner.judge.signals.expressions import required_facts
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
@@ -26,8 +26,8 @@ from runner.observers.peer_lists import is_peer_fact
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS, value_of
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
-from runner.scenario.layers import declarations
 from runner.scenario.model import Scenario
+from runner.scenario.observers.layers import declarations
 
 MAX_BUCKETS = 2400
 """Maximum number of time buckets in a report; longer runs are downsampled."""

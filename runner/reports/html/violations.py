@@ -16,9 +16,9 @@ from typing import Any, cast
 
 from faults.bounds import threshold
 from faults.fields import Bound
-from runner.judge.causes import subject
-from runner.judge.expressions import conjuncts, leaves
+from runner.judge.signals.expressions import conjuncts, leaves
 from runner.judge.state.index import JournalIndex
+from runner.judge.verdict.causes import subject
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.service.workload import WorkloadPredicate
 from runner.records.cause import Cause
@@ -31,8 +31,8 @@ from runner.reports.html.request_histories import LABELS, Anomalies, count_track
 from runner.reports.html.timeline import Scale, failure_time
 from runner.reports.html.tracks import Track
 from runner.reports.run_chart import window
-from runner.scenario.layers import declarations
 from runner.scenario.model import Is, Named, Not, Scenario
+from runner.scenario.observers.layers import declarations
 from runner.workload.history import WorkloadHistory
 
 MAX_VIOLATIONS = 8

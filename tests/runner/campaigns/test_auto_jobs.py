@@ -16,7 +16,7 @@ from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.host_usage import Host, Usage
 from runner.campaigns.model import GateTrial, Result, Series
 from runner.campaigns.scheduler import CampaignScheduler
-from runner.judge.host_stalls import REMEDY
+from runner.judge.excuses.host_stalls import REMEDY
 from runner.scenario import load
 from tests.runner.campaigns.builders import gate, results
 from tests.runner.campaigns.scripted_project import Project, ScriptedTrials

@@ -16,7 +16,7 @@ from runner.campaigns.explore.symptoms import Symptom, symptoms_of
 from runner.records.cause import Cause
 from runner.records.verdict import ExpectationVerdict, Verdict
 from runner.scenario import load
-from runner.scenario.waivers import waivers_of
+from runner.scenario.checks.waivers import waivers_of
 from tests.runner.campaigns.test_explore_findings import Buggy
 from tests.runner.campaigns.test_explore_strategy import AFTER, store
 

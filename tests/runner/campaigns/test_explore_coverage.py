@@ -15,7 +15,7 @@ from runner.campaigns.explore.hazards import labels_of, power_loss_defaults
 from runner.campaigns.explore.orderings import planned_orderings, possible_orderings, verified_orderings
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
 from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.predicates.predicate import Answer
 from runner.records.verdict import FaultVerdict, Interval
 from runner.scenario import load

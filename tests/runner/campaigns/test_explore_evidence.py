@@ -13,8 +13,8 @@ from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Result
 from runner.campaigns.trial_processes import ProcessExit
-from runner.judge.host_stalls import REMEDY
-from runner.judge.outcome import UNVERIFIED
+from runner.judge.excuses.host_stalls import REMEDY
+from runner.judge.verdict.outcome import UNVERIFIED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
 from tests.runner.campaigns.reference_model import KillTrials

@@ -11,7 +11,8 @@ from runner.records.verdict import Verdict
 from runner.reports.csv_table import render_csv
 from runner.reports.parameter_values import factor
 from runner.reports.plot_axes import x_axis
-from runner.scenario import load, yaml_parser
+from runner.scenario import load
+from runner.scenario.document import yaml_parser
 
 SCENARIO = """seatrial: 1
 parameters: {tag: 1.50, count: 03}

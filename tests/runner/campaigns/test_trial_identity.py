@@ -10,7 +10,7 @@ from runner.campaigns.trial_identity import Identity, Program, changes_since, co
 from runner.engine.input_hashes import InputHashes
 from runner.records.run_directory import RunDirectory
 from runner.scenario import load
-from runner.scenario.command_files import CommandFiles
+from runner.scenario.files.command_files import CommandFiles
 from tests.runner.campaigns.builders import gate, put, results
 
 pytestmark = pytest.mark.long

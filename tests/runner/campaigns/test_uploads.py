@@ -7,7 +7,8 @@ import pytest
 
 from runner.campaigns.cluster import pod_entrypoint, uploads
 from runner.campaigns.errors import SetupError
-from runner.scenario import bundled_examples, load
+from runner.scenario import load
+from runner.scenario.files import bundled_examples
 
 SCENARIO = """
 seatrial: 1

@@ -12,12 +12,12 @@ from runner.chaostoolkit.seatrial_activities import inline_scenario
 from runner.chaostoolkit.translation.experiment_parser import parse
 from runner.chaostoolkit.translation.exporter import export, refusal
 from runner.chaostoolkit.translation.importer import import_
-from runner.judge.expressions import leaves
+from runner.judge.signals.expressions import leaves
 from runner.networks.drivers import nodes_of
 from runner.plan.planner import make
 from runner.plan.render.formats import as_json
 from runner.scenario import load
-from runner.scenario.steps import TIMELINE_ONLY
+from runner.scenario.timeline.steps import TIMELINE_ONLY
 
 ROOT = Path(__file__).resolve().parents[3]
 SCENARIOS = sorted(

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from runner.chaostoolkit import actions, discover, probes, step_arguments
-from runner.scenario.pydantic_errors import keys_of
-from runner.scenario.steps import STEP_KEYS
+from runner.scenario.document.pydantic_errors import keys_of
+from runner.scenario.timeline.steps import STEP_KEYS
 
 pytestmark = [pytest.mark.long, pytest.mark.full]
 

@@ -14,9 +14,9 @@ from chaoslib.experiment import ensure_experiment_is_valid
 from faults.chaostoolkit_fields import activity_timeout_s
 from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse, read
 from runner.chaostoolkit.translation.importer import import_
-from runner.judge.expressions import probes
+from runner.judge.signals.expressions import probes
 from runner.scenario import load
-from runner.scenario.windows import within_and_hold
+from runner.scenario.checks.windows import within_and_hold
 
 pytestmark = pytest.mark.long
 

@@ -4,7 +4,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from runner.chaostoolkit.translation import yaml_writer
-from runner.scenario.yaml_parser import read
+from runner.scenario.document.yaml_parser import read
 
 words = st.one_of(
     st.text(st.characters(exclude_categories=["Cs"]), max_size=12),

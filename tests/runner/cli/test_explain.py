@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from runner.scenario.explain import explain
+from runner.scenario.reference.explain import explain
 
 
 def test_explain_lists_topics_and_wraps_at_80_columns(call):

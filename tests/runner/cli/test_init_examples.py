@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from runner.scenario import bundled_examples
+from runner.scenario.files import bundled_examples
 
 pytestmark = pytest.mark.long
 

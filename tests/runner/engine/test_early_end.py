@@ -8,7 +8,7 @@ import pytest
 
 from runner.engine.early_end import EarlyEnd
 from runner.judge.judge import judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.scenario import load
 from tests.released.test_released import HERE, RUNS
 

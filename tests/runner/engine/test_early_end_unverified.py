@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from runner.engine import early_end
-from runner.judge.outcome import UNVERIFIED
+from runner.judge.verdict.outcome import UNVERIFIED
 from runner.predicates.predicate import Answer
 from runner.records.cause import Cause
 from runner.records.verdict import FaultVerdict, Interval

@@ -4,7 +4,7 @@ from datetime import datetime
 
 import pytest
 
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.scenario import load
 from tests.builders.simulated_engine import EVERY_S, Driver, simulated_run
 

@@ -4,7 +4,7 @@ import pytest
 
 from faults.fault import ChoiceError
 from runner.engine.replay import recorded_choices
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.plan.planner import make
 from tests.builders.journals import Journal, World, names, scenario
 from tests.builders.simulated_engine import simulated_run

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from runner.judge.judge import judge
-from runner.judge.outcome import UNMET
+from runner.judge.verdict.outcome import UNMET
 from runner.plan.changes import model_at
 from runner.plan.edits import cancel_steps
 from runner.scenario import load

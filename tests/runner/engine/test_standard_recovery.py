@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from runner.engine.stall_extension import StallExtension
-from runner.scenario.standard_checks import HOLD_S
+from runner.scenario.checks.standard_checks import HOLD_S
 from tests.builders.simulated_engine import simulated_run
 
 SPLITS = [{"for": "4s", "partition": "halves", "name": name} for name in ("first", "second")]

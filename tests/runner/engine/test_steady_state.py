@@ -2,7 +2,7 @@
 
 import pytest
 
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.scenario import load
 from tests.builders import journals
 from tests.builders.journals import Journal, World, expect, names, scenario

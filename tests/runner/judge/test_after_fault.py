@@ -3,7 +3,7 @@
 import pytest
 
 from runner.judge.judge import judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)

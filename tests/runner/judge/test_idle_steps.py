@@ -3,7 +3,7 @@
 import pytest
 
 from runner.judge.judge import judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from tests.builders.journals import ZERO, Journal, World, chain, expect, names, scenario
 
 STARTED, STEP_END = 12.0, 30.0

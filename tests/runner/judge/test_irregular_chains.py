@@ -9,7 +9,7 @@ import pytest
 
 from faults.fields import parse_duration
 from runner.judge.judge import judge
-from runner.scenario.observe import preset
+from runner.scenario.observers.observe import preset
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 pytestmark = pytest.mark.long

@@ -1,7 +1,7 @@
 """A restarted node with a readiness check is up once the check passes, not when its process starts."""
 
 from runner.judge.judge import judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.predicates.predicate import Answer
 from tests.builders.journals import Journal, World, chain, expect, found, names, scenario, that
 

@@ -10,7 +10,7 @@ from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.facts import read
 from runner.scenario.loader import load
 from runner.scenario.model import Group, Is
-from runner.scenario.observe import preset
+from runner.scenario.observers.observe import preset
 from tests.builders.journals import Journal, World, found, names
 
 RING = {"n1": "p2 p4", "n2": "p1 p3", "n3": "p2 p4", "n4": "p1 p3"}

@@ -7,7 +7,7 @@ import pytest
 from faults.fields import parse_duration
 from runner.judge.findings.evidence import Coverage, Evidence, Observed
 from runner.judge.judge import judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.observed.block_interval import IntervalEstimator
 from runner.predicates.predicate import Predicate, catalogue
 from runner.records.verdict import Verdict

@@ -3,9 +3,9 @@
 import pytest
 
 from runner.judge.judge import index_of, judge
-from runner.judge.unstopped_versions import unstopped_versions
+from runner.judge.standard.unstopped_versions import unstopped_versions
 from runner.scenario import load
-from runner.scenario.waivers import waivers_of
+from runner.scenario.checks.waivers import waivers_of
 from tests.builders import journals
 from tests.builders.journals import Journal, World, names
 from tests.builders.workload_events import Load

@@ -6,7 +6,7 @@ import pytest
 
 from faults.fields import Duration
 from runner.judge.judge import index_of, judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.observed.node_states import Duty
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 

@@ -9,7 +9,7 @@ import pytest
 
 from runner.judge.findings.finding import Answer, Finding
 from runner.judge.judge import judge
-from runner.judge.sample_results import SampleResult, gap_in
+from runner.judge.signals.sample_results import SampleResult, gap_in
 from runner.records.cause import Cause
 from runner.records.journal import JournalError
 from runner.reports.junit import junit

@@ -14,7 +14,7 @@ from runner.networks.deploy.kubernetes.rollout import Rollout
 from runner.networks.description import Group
 from runner.networks.kubernetes.pod_status import obstacle
 from runner.scenario import load
-from runner.scenario.referenced_files import references
+from runner.scenario.files.referenced_files import references
 
 WORKLOAD = """
 apiVersion: apps/v1

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from runner.judge.containers import container_failures
+from runner.judge.verdict.containers import container_failures
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
 from runner.networks.deploy.kubernetes.delete_hooks import UNINSTALL, DeleteHooks

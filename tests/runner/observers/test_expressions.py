@@ -11,7 +11,7 @@ from runner.observers.http_json import http
 from runner.plan.planner import make
 from runner.predicates.chain.chain_safety import describe_values
 from runner.scenario import load
-from runner.scenario.observe import presets
+from runner.scenario.observers.observe import presets
 
 RESPONSE = {"a": 10, "b": "4", "c": "0x2", "zero": 0, "a-b": 1, "l": ["x - y"], "tip": [7, "f"], "ok": True}
 QUERY = {"http": "/", "ports": {"rpc": 1}, "facts": {"layer": "l", "height": "h", "members": {"set": "m"}}}

@@ -7,7 +7,7 @@ import pytest
 
 from runner.observers.http_json import http, rpc
 from runner.observers.json_path import find
-from runner.scenario.observe import preset, presets
+from runner.scenario.observers.observe import preset, presets
 
 DOCUMENT = {"yes": True, "no": False, "n": 0, "s": "a", "peers": [{"id": 1, "state": "up"}, {"id": 2}]}
 ERRORS = [{"error": "closed"}, {"code": 14, "message": "closed"}, {"errors": [{"message": "closed"}]}]

@@ -14,7 +14,7 @@ from runner.plan.planner import make
 from runner.plan.render import formats
 from runner.scenario import load
 from runner.scenario.model import Group, Network
-from runner.scenario.observe import DEVNET, queries_of
+from runner.scenario.observers.observe import DEVNET, queries_of
 
 MEMBERS = ("n1", "n2", "n3", "n4")
 NETWORK = Network("local", (Group("nodes", MEMBERS), Group("db", ("db1",), helper=True)), observe=(DEVNET,))

@@ -10,7 +10,8 @@ import pytest
 import yaml
 
 from faults.fields import Amount, Duration, Moment
-from runner.scenario import load, starter_template
+from runner.scenario import load
+from runner.scenario.files import starter_template
 from runner.scenario.model import All, Flap, Is, Named, Not, Spread
 from tests.runner.scenario.scenario_texts import NETWORK, scenario
 

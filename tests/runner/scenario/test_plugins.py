@@ -9,8 +9,9 @@ from runner.campaigns import trial_identity
 from runner.engine.exec_policy import exec_problems
 from runner.judge.judge import judge
 from runner.predicates.predicate import catalogue
-from runner.scenario import load, predicate_files
-from runner.scenario.preset_files import INSTALLED
+from runner.scenario import load
+from runner.scenario.files import predicate_files
+from runner.scenario.files.preset_files import INSTALLED
 from tests.builders.journals import Journal, World, names
 from tests.builders.plugin_package import PREDICATES, install
 

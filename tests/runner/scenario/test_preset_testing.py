@@ -5,7 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from runner.scenario import observe, workload
+from runner.scenario.observers import observe
+from runner.scenario.workloads import workload
 
 REFERENCE = Path(__file__).parents[3] / "docs" / "reference"
 PRESETS = {

@@ -10,9 +10,9 @@ from runner.engine.observe.queries import NodeQuery, entry_without_credentials
 from runner.networks.description import Observe
 from runner.networks.tls import TlsFields, TlsUnavailable, resolve_tls
 from runner.observers.grpc_method import grpc_method
-from runner.scenario import yaml_parser
-from runner.scenario.observe import read_observe
-from runner.scenario.parse_context import Context
+from runner.scenario.document import yaml_parser
+from runner.scenario.document.parse_context import Context
+from runner.scenario.observers.observe import read_observe
 from runner.scenario.problems import Report
 
 QUERY = NodeQuery("n1", "n1", grpc_method("a.B/C", {}, None, 1, {"x": "x"}), spec=Observe(tls=TlsFields()))

@@ -14,7 +14,7 @@ from typing import Any
 
 from runner.engine import journal_entries
 from runner.engine.observe.polling import Observation
-from runner.judge.expressions import patterns
+from runner.judge.signals.expressions import patterns
 from runner.networks.agents.routing import SampleMerger
 from runner.plan.changes import changes
 from runner.plan.model import Plan

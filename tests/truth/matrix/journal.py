@@ -13,7 +13,7 @@ from typing import Any
 
 from runner.engine import journal_entries
 from runner.engine.observe.polling import Observation
-from runner.judge.expressions import patterns, probes
+from runner.judge.signals.expressions import patterns, probes
 from runner.plan.changes import changes
 from runner.plan.model import Plan
 from runner.scenario.model import Scenario

@@ -13,9 +13,9 @@ from faults.fields import Targets
 from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, Unsupported
 from runner.campaigns.gate.candidate.resync import wipe_each_group
 from runner.networks.drivers import driver_keys, is_disposable
-from runner.scenario.observe import facts_of, protocols_of, queries_of
-from runner.scenario.standard_checks import RECOVERY
-from runner.scenario.waivers import conditions
+from runner.scenario.checks.standard_checks import RECOVERY
+from runner.scenario.checks.waivers import conditions
+from runner.scenario.observers.observe import facts_of, protocols_of, queries_of
 
 Adaptation = Literal[
     "leader", "groups", "relay", "mixed", "disk", "resync", "containers", "membership", "epoch", "pace"

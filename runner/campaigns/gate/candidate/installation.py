@@ -24,10 +24,10 @@ from runner.campaigns.gate.candidate.draft import (
     candidate_of,
 )
 from runner.campaigns.model import Series
+from runner.scenario.checks.waivers import WHOLE_RUN
 from runner.scenario.model import Scenario
-from runner.scenario.observe import protocols_of
-from runner.scenario.steps import STEP_KEYS
-from runner.scenario.waivers import WHOLE_RUN
+from runner.scenario.observers.observe import protocols_of
+from runner.scenario.timeline.steps import STEP_KEYS
 
 ASSUMED_QUORUM = "2/3"
 _ON_LINKS = {"partition", "isolate", "link"}

@@ -11,9 +11,9 @@ from faults.quorum import exact, threshold
 from faults.select import select
 from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, RawStep, Unsupported
 from runner.networks.drivers import nodes_of
+from runner.scenario.checks.waivers import is_named
 from runner.scenario.model import Group
-from runner.scenario.observe import facts_of, queries_of
-from runner.scenario.waivers import is_named
+from runner.scenario.observers.observe import facts_of, queries_of
 
 
 def wipe_each_group(draft: Draft) -> None:

@@ -10,9 +10,10 @@ import yaml
 from runner.campaigns.gate.candidate.draft import candidate_of
 from runner.campaigns.gate.candidate.installation import ASSUMED_QUORUM
 from runner.campaigns.gate.tally import short_list
-from runner.scenario import bundled_examples, yaml_parser
+from runner.scenario.document import yaml_parser
+from runner.scenario.document.overrides import read_file
+from runner.scenario.files import bundled_examples
 from runner.scenario.model import Scenario
-from runner.scenario.overrides import read_file
 from runner.scenario.problems import Problem, nearest_or_all
 
 STANDARD = "standard"

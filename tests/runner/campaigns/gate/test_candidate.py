@@ -22,7 +22,7 @@ from runner.records.blind_spots import Incident
 from runner.records.standard_checks import NotChecked
 from runner.records.stops import StopVerdict
 from runner.reports.gate import render_text
-from runner.scenario.standard_checks import standard_checks
+from runner.scenario.checks.standard_checks import standard_checks
 from tests.runner.campaigns.builders import gate, results
 
 VERSIONS = {"version": "old", "versions": {"new": {"run": ["new", "$data"]}}}

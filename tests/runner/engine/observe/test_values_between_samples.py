@@ -6,11 +6,11 @@ import pytest
 
 from runner.engine.observe.queries import build_queries
 from runner.engine.observe.sampler import Sampler
-from runner.judge.expressions import evaluate
 from runner.judge.judge import view_of
+from runner.judge.signals.expressions import evaluate
 from runner.judge.state.history import History
 from runner.scenario import load
-from runner.scenario.layers import declarations
+from runner.scenario.observers.layers import declarations
 from tests.builders.journals import that
 
 SEALED = r"sealed (?P<sealed>\d+) (?P<hash>\S+)"

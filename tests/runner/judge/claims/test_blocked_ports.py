@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.runner.judge.test_fault_verification import fault, healthy_journal
+from tests.runner.judge.claims.test_fault_verification import fault, healthy_journal
 
 LINKS = {"blocks": [["n1"], ["n2", "n3", "n4"]], "cut": [[0, 1, ["p2p"]]]}
 UNSEEN = "no probe confirmed that only port p2p is blocked from n1 to n2, n3, n4"

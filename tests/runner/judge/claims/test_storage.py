@@ -3,7 +3,7 @@
 import pytest
 
 from tests.builders.journals import Journal, World
-from tests.runner.judge.test_fault_verification import N, fault
+from tests.runner.judge.claims.test_fault_verification import N, fault
 
 
 @pytest.mark.parametrize(

@@ -4,11 +4,11 @@ from dataclasses import replace
 
 import pytest
 
-from runner.judge.fault_verification import prove
+from runner.judge.claims.fault_verification import prove
 from runner.judge.judge import judge
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
-from runner.judge.window_bounds import frames_of
+from runner.judge.windows.window_bounds import frames_of
 from runner.networks.description import Group, Version
 from runner.records.journal import Reader, Writer
 from runner.scenario.model import Network

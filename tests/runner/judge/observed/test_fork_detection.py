@@ -7,8 +7,8 @@ import random
 
 import pytest
 
-from runner.judge.expressions import evaluate
 from runner.judge.judge import view_of
+from runner.judge.signals.expressions import evaluate
 from runner.judge.state.history import History
 from runner.predicates.predicate import Answer
 from tests.builders.journals import names, that

@@ -2,8 +2,8 @@
 
 import pytest
 
-from runner.judge.expressions import evaluate
 from runner.judge.judge import judge, view_of
+from runner.judge.signals.expressions import evaluate
 from runner.judge.state.history import History
 from runner.predicates.predicate import Answer
 from tests.builders.journals import Journal, World, expect, scenario, that

@@ -7,9 +7,9 @@ import pytest
 from faults.fields import Relative, Targets, parse_bound
 from faults.node_pool import Pool
 from faults.select import select
-from runner.judge.early_result import held_early
 from runner.judge.judge import index_of, judge
-from runner.judge.live import LiveJudge
+from runner.judge.live.early_result import held_early
+from runner.judge.live.live_judge import LiveJudge
 from runner.reports.html import time_series
 from runner.scenario import load
 from tests.builders.journals import Journal, World, chain, expect, names, scenario, that

@@ -12,9 +12,9 @@ from runner.campaigns.gate.damage import no_damage
 from runner.campaigns.gate.decision import decide
 from runner.judge.findings import advice
 from runner.judge.judge import index_of, judge
-from runner.judge.node_versions import versions_at
 from runner.judge.observed.hashes import short
-from runner.judge.remedies import fitted
+from runner.judge.verdict.node_versions import versions_at
+from runner.judge.verdict.remedies import fitted
 from runner.records.blind_spots import Incident
 from runner.reports.digest.gaps import undecided
 from runner.reports.digest.gate import gate_digest

@@ -1,0 +1,1 @@
+"""The measurements in a verdict. None of them decides a result."""

@@ -1,0 +1,1 @@
+"""Provisional results while a run is in progress."""

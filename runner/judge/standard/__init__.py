@@ -1,0 +1,1 @@
+"""The windows and results of the standard checks."""

@@ -1,0 +1,116 @@
+"""Derives from a healthy network, before its faults, what the standard checks can expect of it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+from math import inf
+
+from runner.judge.decision import layer_split
+from runner.judge.decision.view import View
+from runner.judge.findings.finding import Answer
+from runner.judge.observed.block_interval import MIN_GAPS_BESIDE_OUTLIER, OUTLIER
+from runner.judge.signals.expressions import evaluate, predicates
+from runner.predicates.chain.progress import IntervalPredicate
+from runner.predicates.connections.graph import adjacency
+from runner.records.standard_checks import Derived
+from runner.scenario.checks.standard_checks import STEADY, idle_after_s, plain_facts
+from runner.scenario.checks.waivers import conditions
+from runner.scenario.checks.windows import BEFORE_WITHIN_S, HOLD_S
+from runner.scenario.model import Group, Scenario
+from runner.scenario.observers.observe import facts_of, points_in, protocols_of, queries_of
+
+PATIENCE_S = 10.0
+"""How long responding nodes have to connect, to agree on a plain value, or to report a further point."""
+_CHAIN_FACTS = ("height", "finalized")
+
+
+class Derivation:
+    """Follows the samples before the steady state. A later sample may take back any conclusion."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        network = self._network = scenario.network
+        self._idle_after_s = idle_after_s(scenario)
+        self._protocols = protocols_of(network.observe, network.groups).values()
+        steady = [one for one in scenario.expect if one.name == STEADY]
+        self._paced = [
+            check
+            for check in predicates(*(one.that for one in steady))
+            if isinstance(check, IntervalPredicate) and not check.interval
+        ]
+        self._plain = {
+            fact: check
+            for one in steady
+            for check in conditions(one)
+            if (fact := vars(check.predicate).get("fact")) in plain_facts(network)
+        }
+        self._responding_since = inf
+        self._agreed_at: dict[str, float] = {}
+        self._has_graph = False
+        self._rest_s = 0.0
+
+    def update(self, view: View, *, all_respond: bool) -> Derived:
+        """Return the conclusions as of the view's sample."""
+        now = view.now.t
+        if all_respond:
+            self._responding_since = min(self._responding_since, now)
+        waited_s = now - self._responding_since
+        graph = adjacency(view, "overlay")
+        # The nodes of a known protocol must connect, so there only a graph that cannot be seen is excused.
+        self._has_graph |= graph is not None and (bool(self._protocols) or any(graph.values()))
+        for fact, check in self._plain.items():
+            if evaluate(check, view).answer is not Answer.VIOLATED:
+                self._agreed_at[fact] = now
+        self._rest_s = max(self._rest_s, _latest_rest_s(view))
+        is_idle = (
+            self._idle_after_s is not None and min(waited_s, now - last_rise(view)) >= self._idle_after_s
+        )
+        return Derived(
+            pause_s=round(max(self._pauses_s(view), default=0.0), 1),
+            unreported=tuple(
+                f"{group.name}.{fact}"
+                for group in self._network.groups
+                for fact in self._unreported(group, view, waited_s, is_idle=is_idle)
+            ),
+            unshared=tuple(
+                fact
+                for fact in self._plain
+                if min(waited_s, now - self._agreed_at.get(fact, -inf)) >= PATIENCE_S
+            ),
+            rest_s=self._rest_s,
+            idle=is_idle,
+            unconnected=waited_s >= PATIENCE_S and not self._has_graph,
+        )
+
+    def _pauses_s(self, view: View) -> Iterator[float]:
+        for check in self._paced:
+            for part in layer_split.split(view, check, check.needs()):
+                if (timing := check.timing(part.view)).interval_s is not None:
+                    yield timing.longest_gap_s
+
+    def _unreported(self, group: Group, view: View, waited_s: float, *, is_idle: bool) -> Iterator[str]:
+        queries = () if group.helper or group.waits else queries_of(self._network, group)
+        optional = {fact for query in queries if query.protocol for fact in query.protocol.optional}
+        must_grow = any(query.protocol and query.protocol.blocks == "always" for query in queries)
+        declared = facts_of(queries) | ({"height"} if "head" in points_in(queries) else set())
+        for fact in sorted(points_in(queries) | declared & {*_CHAIN_FACTS, *self._plain}):
+            patience_s = BEFORE_WITHIN_S if fact in _CHAIN_FACTS else PATIENCE_S
+            is_overdue = fact in optional or (not must_grow and (is_idle or waited_s >= patience_s))
+            if is_overdue and all(view.fact(node, fact) is None for node in group.members):
+                was_reported = any(node in view.of_layer(node).memory.series(fact) for node in group.members)
+                yield from () if was_reported else (fact,)
+
+
+def _latest_rest_s(view: View) -> float:
+    """Return the pause before the latest block, if it followed steady growth and outlasted the stall time."""
+    estimator = view.memory.interval_estimators.get("height")
+    gaps = [later - earlier for (earlier, _), (later, _) in pairwise(estimator.rises if estimator else ())]
+    is_rest = len(gaps) > MIN_GAPS_BESIDE_OUTLIER and gaps[-1] > max(HOLD_S, OUTLIER * max(gaps[1:-1]))
+    return round(gaps[-1], 1) if is_rest else 0.0
+
+
+def last_rise(view: View) -> float:
+    """Return when the chain last grew, in any layer."""
+    layers = view.memory.by_layer.values() or (view.memory,)
+    estimators = (layer.interval_estimators.get(fact) for layer in layers for fact in _CHAIN_FACTS)
+    return max((one.rises[-1][0] for one in estimators if one and one.rises), default=-inf)

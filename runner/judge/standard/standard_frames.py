@@ -1,0 +1,190 @@
+"""The windows of the standard checks: one recovery for each gap between the faults, and the invariants."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import pairwise
+from math import inf
+from typing import NamedTuple
+
+from runner.judge.claims.fault_verification import Proof
+from runner.judge.excuses.other_faults import EDGE_S, OtherFaults
+from runner.judge.state.healthy_quorum import HealthyQuorums
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Occurrence
+from runner.judge.verdict.outcome import abnormal_end
+from runner.judge.windows import window_bounds
+from runner.judge.windows.frame import Frame
+from runner.records.standard_checks import AppliedWaiver
+from runner.scenario.checks.standard_checks import ON_BLOCKS
+from runner.scenario.checks.waivers import conditions, for_steps, without_nodes
+from runner.scenario.model import All, Expectation, Network, Scenario
+
+
+@dataclass
+class FaultGroup:
+    """Faults that overlap, and so share one recovery. A permanent fault counts until it has taken effect."""
+
+    start: float
+    end: float
+    last: Occurrence
+    """The fault that ended last."""
+    faults: list[Occurrence] = field(default_factory=list)
+
+
+class StandardFrame(NamedTuple):
+    """A window, with the conditions that apply in it."""
+
+    expectation: Expectation
+    frame: Frame
+    is_interrupted: bool = False
+    """Whether a fault began before the window closed, so that the next recovery can decide in its place."""
+    is_final_stop: bool = False
+    """Whether it lasts from the end of observation until the final stop has ended. Only a failure counts."""
+
+
+def fault_groups(ends: Iterable[tuple[Occurrence, float | None]]) -> list[FaultGroup]:
+    """Group the faults that have begun, each given with its real end, or None if it has not ended."""
+    groups: list[FaultGroup] = []
+    for fault, known_end in sorted(ends, key=lambda pair: pair[0].start):
+        end = inf if known_end is None else known_end
+        if not groups or fault.start > groups[-1].end + EDGE_S:
+            groups.append(FaultGroup(fault.start, end, fault))
+        group = groups[-1]
+        group.faults.append(fault)
+        if end >= group.end:
+            group.end, group.last = end, fault
+    return groups
+
+
+def in_effect_at(fault: Occurrence) -> float:
+    """Return when the last part of a permanent fault began."""
+    return max(interval.start for interval in fault.intervals)
+
+
+def owed_recovery(
+    expectation: Expectation, groups: Sequence[FaultGroup], quorums: HealthyQuorums, network: Network
+) -> Expectation | None:
+    """Return what must recover from the last of these groups of faults; None if nothing can or has to.
+
+    Under a permanent fault, only a healthy quorum owes a recovery.
+    """
+    group = groups[-1]
+    owed = for_steps(expectation, {fault.step for fault in group.faults}, network)
+    if any(fault.permanent for one in groups for fault in one.faults):
+        quorum = quorums.modelled(group.end + EDGE_S)
+        if not quorum.is_healthy:
+            return None
+        others = [node for one in network.groups for node in one.members if node not in quorum.healthy]
+        owed = replace(owed, that=All(tuple(without_nodes(check, others) for check in conditions(owed))))
+    return owed if conditions(owed) else None
+
+
+def standard_frames(
+    expectation: Expectation,
+    scenario: Scenario,
+    index: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+) -> Iterator[StandardFrame]:
+    """Yield the windows of a standard expectation."""
+    if expectation.phase == "after":
+        yield from _recoveries(expectation, scenario, index, proofs, units)
+        return
+    (frame,) = window_bounds.frames_of(expectation, index, proofs, units)
+    if expectation.phase == "before" or not frame.spans:
+        yield StandardFrame(expectation, frame)
+        return
+    groups = groups_of(index, proofs)
+    # The final stop belongs to no step. Its window needs the last samples, from after the recovery.
+    judges_final_stop = (
+        index.judged_until > index.closed and conditions(expectation)[0].predicate.name == "no_crash"
+    )
+    waived_until = frame.closes - 2 * frame.sample_s if judges_final_stop else frame.closes
+    if index.judged_until > index.observed_until and conditions(expectation)[0].predicate.name in ON_BLOCKS:
+        opens, closes = frame.closes, index.judged_until
+        part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
+        last_steps = {fault.step for group in groups[-1:] for fault in group.faults}  # their damage may last
+        if conditions(owed := for_steps(expectation, last_steps, scenario.network)):
+            yield StandardFrame(owed, replace(part, run_end=closes, event_period=None), is_final_stop=True)
+    for opens, closes, steps in _waiver_periods(expectation, groups, frame, waived_until):
+        part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
+        events_until = index.judged_until if closes == frame.closes else closes
+        part = replace(part, event_period=(opens, events_until) if events_until > closes else None)
+        if conditions(owed := for_steps(expectation, steps, scenario.network)):
+            yield StandardFrame(owed, part)
+
+
+def _waiver_periods(
+    expectation: Expectation, groups: Sequence[FaultGroup], frame: Frame, waived_until: float
+) -> Iterator[tuple[float, float, Collection[str]]]:
+    """Split the run where the waived steps change. A step counts until a later group of faults begins."""
+    waived = {step for waiver in expectation.waivers for step in waiver.steps}
+    changes: list[tuple[float, set[str]]] = [(frame.opens, set())]
+    for group in groups:
+        active: set[str] = set()
+        for fault in group.faults:
+            active = active | waived & {fault.step}
+            if active != changes[-1][1]:
+                changes.append((max(fault.start, changes[-1][0]), active))
+    if changes[-1][1]:
+        changes.append((max(waived_until, changes[-1][0]), set()))
+    for (opens, steps), (closes, _) in pairwise([*changes, (frame.closes, set())]):
+        if closes > opens:
+            yield opens, closes, steps
+
+
+def groups_of(index: JournalIndex, proofs: Mapping[str, Proof]) -> list[FaultGroup]:
+    """Return the groups of faults of a run."""
+    return fault_groups(
+        (fault, in_effect_at(fault) if fault.permanent else window_bounds.ended(index, proof))
+        for proof in proofs.values()
+        if proof.intervals and (fault := proof.occurrence).start <= index.closed
+    )
+
+
+def _recoveries(
+    expectation: Expectation,
+    scenario: Scenario,
+    index: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+) -> Iterator[StandardFrame]:
+    groups = groups_of(index, proofs)
+    quorums = HealthyQuorums(index.header, index, index.model_timeline, index.states)
+    rolling = {step.name for step in scenario.timeline if step.roll}
+    for number, group in enumerate(groups, 1):
+        owed = owed_recovery(expectation, groups[:number], quorums, scenario.network)
+        if owed is None:
+            continue
+        if group.last.permanent:
+            frame = window_bounds.recovery_frame(owed, index, group.last.name, group.start, group.end, units)
+            frame = replace(frame, origin=f"the start of {group.last.name}")
+        else:
+            own = [proofs[fault.name] for fault in group.faults]
+            frame = window_bounds.after_frame(owed, index, own, group.last.name, units)
+        frame = window_bounds.completed(replace(frame, others=OtherFaults()), owed, index, rolling)
+        if frame.why_unknown:
+            yield StandardFrame(owed, frame)
+            continue
+        is_last = number == len(groups)
+        until = index.closed if is_last else groups[number].start - EDGE_S
+        was_stopped = is_last and (abnormal_end(index) or index.end_reason == "violated")
+        watched = replace(
+            frame,
+            closes=until,
+            spans=((frame.opens, max(frame.opens, until)),),
+            run_end=until,
+            cut_short=frame.cut_short if was_stopped else "",
+        )
+        is_interrupted = not is_last and until < frame.closes + 2 * frame.stall_s
+        if is_interrupted and _waivers(expectation, groups[number]) - _waivers(expectation, group):
+            step, is_interrupted = groups[number].faults[0].step, False
+            remedy = f"start '{step}' later, because a waiver keeps its recovery from deciding for both"
+            watched = replace(watched, cut_short=f"'{step}' began", cut_short_remedy=remedy)
+        yield StandardFrame(owed, watched, is_interrupted)
+
+
+def _waivers(expectation: Expectation, group: FaultGroup) -> set[AppliedWaiver]:
+    return {one for one in expectation.waivers if any(fault.step in one.steps for fault in group.faults)}

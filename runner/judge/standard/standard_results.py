@@ -1,0 +1,100 @@
+"""The parts of a verdict that come from the standard checks, whether or not the run applied them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from runner.judge.claims.fault_verification import Proof
+from runner.judge.findings.finding import Answer
+from runner.judge.standard.standard_frames import groups_of, owed_recovery
+from runner.judge.standard.unchecked_damage import KINDS, UncheckedDamage
+from runner.judge.standard.unstopped_versions import unstopped_versions
+from runner.judge.state.healthy_quorum import HealthyQuorums
+from runner.judge.state.index import JournalIndex
+from runner.judge.verdict.outcome import abnormal_end
+from runner.judge.windows.window import Window
+from runner.records.blind_spots import Incident
+from runner.records.standard_checks import NotChecked
+from runner.records.verdict import ExpectationVerdict
+from runner.scenario.checks.standard_checks import RECOVERY, StandardChecks
+from runner.scenario.model import Scenario
+
+_SEVERITY = {"violated": 0, "unknown": 1, "held": 2}
+
+
+def merged(
+    results: Iterable[ExpectationVerdict], checks: StandardChecks, windows: Iterable[Window]
+) -> tuple[tuple[ExpectationVerdict, ...], list[NotChecked]]:
+    """Keep the worst result of each standard check, unless that shows that the check did not apply."""
+    results = tuple(results)
+    by_severity = sorted(results, key=lambda one: -_SEVERITY[one.verdict])
+    worst = {one.name: one for one in by_severity if one.standard}
+    lacking = {
+        name: one
+        for name, one in checks.if_observed.items()
+        if name in worst and worst[name].verdict == "unknown"
+    }
+    lacking |= {
+        name: one
+        for name, one in _excused_outages(windows)
+        if name in worst and worst[name].verdict == "held"
+    }
+    kept = (
+        one for one in results if not one.standard or (one is worst[one.name] and one.name not in lacking)
+    )
+    return tuple(kept), list(lacking.values())
+
+
+def _excused_outages(windows: Iterable[Window]) -> Iterator[tuple[str, NotChecked]]:
+    """Yield the availability checks that passed an outage, because the faults left no healthy quorum."""
+    for window in (one for one in windows if one.expectation.standard and one.phase == "always"):
+        findings = (one.finding for track in window.member_tracks for one in track.sample_results)
+        if excused := [one for one in findings if one.outages and one.answer is Answer.HELD]:
+            longest = max(excused, key=lambda one: one.outages.total)
+            yield window.expectation.name, NotChecked("available", longest.reason, "impaired")
+
+
+def not_checked(
+    scenario: Scenario, checks: StandardChecks, index: JournalIndex, proofs: Mapping[str, Proof]
+) -> Iterator[NotChecked]:
+    """Yield what a run could not check. Format 1 claims only to have checked the stops of its upgrades."""
+    is_complete = not abnormal_end(index) and index.end_reason != "violated"
+    has_upgrade = any("version" in proof.occurrence.claims for proof in proofs.values())
+    if scenario.standard:
+        yield from checks.not_checked
+    if is_complete and (has_upgrade or "graceful_stop" in scenario.standard):
+        yield from (one.not_checked() for one in unstopped_versions(index, scenario.network, checks.waivers))
+    recovery = next((one for one in scenario.expect if one.name == RECOVERY), None)
+    groups = groups_of(index, proofs) if recovery and is_complete else []
+    permanent = [fault.name for group in groups for fault in group.faults if fault.permanent]
+    if recovery and permanent:
+        quorums = HealthyQuorums(index.header, index, index.model_timeline, index.states)
+        has_quorum = owed_recovery(recovery, groups, quorums, scenario.network)
+        rest = "so only a healthy quorum had to recover" if has_quorum else "and leaves no healthy quorum"
+        yield NotChecked(
+            "recovery", f"'{permanent[0]}' lasts to the end of the run, {rest}", "permanent_fault"
+        )
+
+
+def with_damage(
+    incidents: Sequence[Incident],
+    results: Sequence[ExpectationVerdict],
+    checks: StandardChecks,
+    damage: UncheckedDamage,
+    *,
+    is_held: bool,
+) -> tuple[Incident, ...]:
+    """Mark the incidents that waivers cover, and add the damage that no result has reported."""
+    failed = {(cause.condition, cause.fact) for result in results for cause in result.causes}
+    violated = damage.violated_checks()
+    standard_failures = {cause.condition for one in results if one.standard for cause in one.causes}
+    waived = {
+        KINDS.get(one.check) for one in checks.waivers if one.check not in {*violated, *standard_failures}
+    }
+    known = {KINDS.get(check) for check, _ in failed} | {incident.kind for incident in incidents}
+    return (
+        *(replace(one, waived=True) if one.kind in waived else one for one in incidents),
+        *(incident for incident in violated.values() if incident.kind not in known),
+        *(damage.unrecovered(failed) if is_held else ()),
+    )

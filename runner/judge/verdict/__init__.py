@@ -1,0 +1,1 @@
+"""The outcome of a whole run, with its causes, incidents and remedies."""

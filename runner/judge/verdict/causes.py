@@ -1,0 +1,187 @@
+"""The typed causes of a violated window."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from math import inf
+
+from faults.fields import has_selector
+from faults.select import describe
+from runner.judge.findings.share import grouped
+from runner.judge.signals.expressions import leaves
+from runner.judge.signals.sample_results import Resolution
+from runner.judge.windows.window import Track, Window
+from runner.predicates.predicate import Answer, Finding
+from runner.records.cause import BOUND, Cause, Observation, observations
+from runner.scenario.model import All, Is, Named, Not, That
+
+
+def causes_of(window: Window, joint: Resolution, members: Sequence[Resolution]) -> tuple[Cause, ...]:
+    """Return the causes of a violated window, without duplicates.
+
+    An expectation may list several conditions, and ``members`` has the result of each. Normally the violated
+    conditions are blamed. But they may be violated only in combination, for example if each held at some time
+    but never all at once. Then every condition that failed at some time is blamed, except those that
+    had recovered before the failure that decided a recovery.
+    """
+    member_results = list(zip(window.member_tracks, members, strict=True))
+    violated = [(track, result) for track, result in member_results if result.answer is Answer.VIOLATED]
+    blamed = violated or [(track, joint) for track in _deciding_tracks(window, joint)] or member_results
+    causes = [cause for track, result in blamed for cause in _causes(window, track, result)]
+    return tuple(dict.fromkeys(causes))
+
+
+def _deciding_tracks(window: Window, joint: Resolution) -> list[Track]:
+    """Return the conditions of a recovery that failed in its decisive failure or relapse, or at its end."""
+    if window.phase != "after" or joint.failed_at is None:
+        return []
+    recovery, samples = window.so_far(window.joint_track).recovery, window.joint_track.all_results
+    passes = [one.t for one in samples if one.answer is Answer.HELD]
+    start = min(joint.failed_at, recovery.relapse.lost_at if recovery.relapse else inf)
+    end = next((t for t in passes if t > joint.failed_at), inf)
+    if joint.recurs and recovery.lapses:
+        start, end = min(start, recovery.lapses[0][0]), inf
+    return [
+        track
+        for track in window.member_tracks
+        if _lasting_failure(window, track, joint)
+        or any(start <= one.t < end and one.answer is Answer.VIOLATED for one in track.all_results)
+    ]
+
+
+def subject(leaf: Is | Named) -> Cause:
+    """Return a cause without details, which only names a condition (``leaf``) and its fact or pattern."""
+    if isinstance(leaf, Is):
+        return Cause(BOUND, leaf.bound.fact)
+    fact = getattr(leaf.predicate, "fact", "")
+    pattern = getattr(leaf.predicate, "pattern", "")
+    return Cause(
+        leaf.predicate.name,
+        fact if isinstance(fact, str) else "",
+        pattern if isinstance(pattern, str) else "",
+    )
+
+
+def as_written(that: That) -> str:
+    """Format a condition on one line, in the scenario's syntax."""
+    if isinstance(that, Named):
+        return that.text or that.predicate.name
+    if isinstance(that, Not):
+        return f"not {as_written(that.inner)}"
+    if isinstance(that, All):
+        return that.name or f"[{', '.join(map(as_written, that.parts))}]"
+    targets = f" at {describe(that)}" if has_selector(that) else ""
+    return f"{that.bound}{targets}" + ("" if that.share == "all" else f" (share: {that.share})")
+
+
+def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
+    """Return why one condition in an expectation's list failed; empty if it never failed."""
+    if (failure := _failure(track, result.failed_at)) is None:
+        return []
+    # A failure that names no cause gets a generic one: "unresponsive" if it is due to a silent node.
+    details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
+    lasting = _lasting_failure(window, track, result)
+    shown = lasting or failure
+    failing = {node: text for node, (answer, text) in shown.nodes.items() if answer is Answer.VIOLATED}
+    seen = _observations(shown, failing)
+    at = track.sample_results[-1].t if lasting and track.sample_results else result.failed_at
+    if at is not None and shown.silent_since is None and (values := _stalled_values(window, track, at)):
+        seen = _with_values(seen, values, failing, subject(next(iter(leaves(track.that)))).fact)
+    return [
+        replace(
+            detail,
+            condition=label.condition,
+            fact=label.fact,
+            pattern=label.pattern,
+            reason=failure.reason,
+            expression=as_written(track.that),
+            nodes=detail.nodes or tuple(failing),
+            seen=seen,
+            course=_course(window, track, result, failure),
+            has_ended=not (lasting or track.counterexample or result.recurs),
+        )
+        for label in map(subject, leaves(track.that))
+        for detail in details
+    ]
+
+
+def _lasting_failure(window: Window, track: Track, result: Resolution) -> Finding | None:
+    """Return the window's last result if it continues the violation. Only that result has each node's."""
+    last = track.last
+    if last is None or last.answer is not Answer.VIOLATED or track.counterexample:
+        return None
+    since = (one for one in track.sample_results if one.t >= (result.failed_at or 0.0))
+    return last if window.phase == "after" or all(one.answer is not Answer.HELD for one in since) else None
+
+
+def _observations(finding: Finding, failing: Mapping[str, str]) -> tuple[Observation, ...]:
+    if own := tuple(one for cause in finding.causes for one in cause.seen):
+        return own
+    if finding.reason != grouped(failing):  # it says more than the nodes' results
+        return (Observation((), finding.reason),)
+    return observations(failing)
+
+
+def _stalled_values(window: Window, track: Track, at: float) -> dict[str, str]:
+    """Return each node's value of the fact that a condition requires to rise."""
+    if not isinstance(track.that, Named) or subject(track.that).condition not in ("progress", "available"):
+        return {}
+    fact = subject(track.that).fact
+    values = {node: series.at(at) for node, series in window.memory.series(fact).items()} if fact else {}
+    return {node: f"{value:.15g}" for node, value in values.items() if value is not None}
+
+
+def _with_values(
+    seen: tuple[Observation, ...], values: Mapping[str, str], failing: Mapping[str, str], fact: str
+) -> tuple[Observation, ...]:
+    if not any(one.nodes for one in seen):
+        return (
+            *seen,
+            *observations(
+                {node: f"{fact} at {values[node]}" for node in failing or values if node in values}
+            ),
+        )
+    return observations(
+        {node: f"{text} (at {values[node]})" if node in values else text for node, text in failing.items()}
+    )
+
+
+def _course(window: Window, track: Track, result: Resolution, failure: Finding) -> str:
+    """Return when an invariant failed, or what a recovery's reason adds to the failure that it quotes."""
+    if track.cumulative or result.answer is not Answer.VIOLATED or result.failed_at is None:
+        return ""
+    passes = [one.t for one in track.all_results if one.answer is Answer.HELD]
+    if window.phase != "after":
+        frame = window.frame
+        end = next((t for t in passes if t > result.failed_at), None)
+        until = " on" if end is None else f" to {end - frame.zero:.1f} s"
+        tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
+        repeats = ", and repeatedly" if result.recurs else ""
+        verb = f"over its limit of {round(failure.allowed_s, 1):g} s" if failure.allowed_s else "failed"
+        return f"{verb} from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
+    before, quote, after = result.reason.partition(failure.reason or result.reason)
+    is_plain_miss = not (after or result.recurs or any(t > window.frame.deadline for t in passes))
+    if not quote or (is_plain_miss and not window.so_far(track).recovery.relapse):
+        return ""
+    return before.removesuffix(": ") + after
+
+
+def _failure(track: Track, at: float | None) -> Finding | None:
+    """Pick the failed result that best explains a condition's violation; None if there is none.
+
+    Prefer the failure at the sample time ``at``, and otherwise take the last failure. A cumulative condition
+    is different: each of its results covers the whole window so far, so only its last result counts.
+    """
+    if track.cumulative:
+        return track.last if track.last and track.last.answer is Answer.VIOLATED else None
+    # A brief silence is a failure only at the time of a violation that consists of such silences.
+    failures = [
+        sample
+        for sample in track.all_results
+        if sample.answer is Answer.VIOLATED or (sample.t == at and sample.finding.silent_since is not None)
+        if sample.t == at or sample.t <= track.sample_results[-1].t
+    ]
+    if not failures:
+        return None
+    return next((sample.finding for sample in failures if sample.t == at), failures[-1].finding)

@@ -1,0 +1,111 @@
+"""The crashes and finality conflicts of a run, whether or not an expectation checks for them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from math import inf
+
+from runner.judge.excuses.host_stalls import HostStalls
+from runner.judge.findings.share import names
+from runner.judge.observed.fact_history import FactHistory
+from runner.judge.observed.process_index import Crash
+from runner.judge.observed.snapshot import EMPTY
+from runner.judge.observed.stops import Stop
+from runner.judge.state.history import History
+from runner.judge.state.index import JournalIndex
+from runner.judge.verdict.node_versions import declared_version
+from runner.records.blind_spots import Incident
+from runner.records.stops import StopVerdict
+from runner.scenario.model import Group, Network
+
+FINAL = "finalized"
+STALLED_SHARE = 0.25
+"""A host stall that takes this fraction of a stop timeout may be why the node missed it."""
+
+
+def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
+    """Return the first finality conflict, then each node's first crash."""
+    # A network with several layers has one fact history for each. Otherwise ``by_layer`` is empty.
+    layers = history.memory.by_layer.values() or (history.memory,)
+    conflicts = (conflict for memory in layers for conflict in _conflict(index, history, memory))
+    return (*islice(conflicts, 1), *_crashes(index))
+
+
+def stop_verdicts(index: JournalIndex, network: Network | None = None) -> Iterator[StopVerdict]:
+    """Yield how each graceful stop ended."""
+    groups = {node: group for group in (network.groups if network else ()) for node in group.members}
+    for stop in index.processes.graceful_stops:
+        group = groups.get(stop.node) if stop.outcome == "forced" else None
+        duration_s, line = stop.end - stop.began if stop.end < inf else None, stop.text or ""
+        yield StopVerdict(
+            stop.node,
+            stop.began - index.start,
+            duration_s,
+            stop.timeout_s,
+            stop.code,
+            stop.forced,
+            stop.outcome,
+            line,
+            overdue=bool(network and group and _is_overdue(stop, group, network, index)),
+            version=declared_version(index, group, stop.node, stop.process_started) if group else "",
+        )
+
+
+def _is_overdue(stop: Stop, group: Group, network: Network, index: JournalIndex) -> bool:
+    if stop in index.accepted_stops:
+        return False
+    is_declared = group.stop_s() is not None or network.driver in ("docker", "kubernetes")
+    return is_declared and HostStalls.of(index).lost_s(stop.began, stop.end) < STALLED_SHARE * stop.timeout_s
+
+
+def _crashes(index: JournalIndex) -> Iterator[Incident]:
+    """Yield each node's first crash, then the nodes that only exited during their deployment."""
+    by_node: dict[str, list[Crash]] = {}
+    for crash in sorted(index.processes.crashes, key=lambda crash: crash.t):
+        if crash.t <= index.judged_until:
+            by_node.setdefault(crash.node, []).append(crash)
+    for node, (first, *later) in by_node.items():
+        at_s = first.t - index.start
+        when = f"at {at_s:.1f} s" if at_s >= 0 and index.zero is not None else "before the steady state"
+        repeats_text = f" {len(later) + 1} times, first" if later else ""
+        yield Incident(
+            "crash", at_s, (node,), f"{node} crashed{repeats_text} {when} ({first.how})", first.text
+        )
+    run_start_s = -index.start  # incident times count from the timeline's start
+    for node in sorted(index.processes.deployment_exits - by_node.keys()):
+        yield Incident(
+            "crash", run_start_s, (node,), f"{node} exited and was restarted during its deployment"
+        )
+
+
+def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Iterator[Incident]:
+    """Yield an incident for the lowest height at which nodes finalized different blocks, if there is one.
+
+    ``memory`` is the fact history of the network or of one layer. Only the network's members are compared.
+    """
+    ledger = memory.ledgers.get(FINAL)
+    if not ledger:
+        return
+    for height in sorted(ledger.forked):
+        # A side is the members that reported the same block, as node → time of its first report.
+        sides = []
+        for reporters in ledger.rivals(height).values():
+            side = {node: reporters[node] for node in history.roster.members if node in reporters}
+            if side:
+                sides.append(side)
+        sides.sort(key=len, reverse=True)
+        if len(sides) > 1:
+            # The conflict began when a second block was first reported.
+            first_report_times = sorted(min(side.values()) for side in sides)
+            at_s = first_report_times[1] - index.start
+            groups = " against ".join(names(list(side), 3) for side in sides[:3])
+            text = f"conflicting blocks were finalized at height {height} at {at_s:.1f} s: {groups}"
+            if len(sides) == 2 and (lacking := ledger.reports[height].get(EMPTY)):
+                text = (
+                    f"{names(list(lacking), 3)} had no block at the finalized height {height} at {at_s:.1f} s"
+                )
+                text += ": the block is lost there, or the chains conflict"
+            nodes = tuple(dict.fromkeys(node for side in sides for node in side))
+            yield Incident("conflict", at_s, nodes, text)
+            return

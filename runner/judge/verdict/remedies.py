@@ -1,0 +1,45 @@
+"""Fits a remedy to its scenario, so that it proposes nothing that is already there or cannot be written."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from runner.judge.findings import advice
+from runner.judge.signals.expressions import predicates
+from runner.observers.json_path import QUERIED_HEIGHT
+from runner.scenario.model import Expectation, Scenario
+from runner.scenario.observers.observe import points_in, queries_of
+
+
+def fitted(remedy: str, expectation: Expectation, scenario: Scenario) -> str:
+    """Return the remedy for an expectation's unknown result, with unsuitable advice replaced."""
+    for general, specific in _replacements(expectation, scenario) if remedy else ():
+        remedy = remedy.replace(general, specific)
+    return remedy
+
+
+def _replacements(expectation: Expectation, scenario: Scenario) -> Iterator[tuple[str, str]]:
+    if expectation.standard:
+        yield advice.OR_ALLOW_GAPS, ""
+        yield f"{advice.LONGER_DEADLINE} or 'hold'", "raise 'recovery'"
+        yield advice.LONGER_DEADLINE, "raise 'recovery'"
+        yield advice.RELAX_STEADY_STATE, "add the check to 'waive'"
+    elif expectation.missing:
+        yield advice.OR_ALLOW_GAPS, ""
+    if scenario.standard and not any(one.phase == "before" for one in scenario.explicit):
+        yield advice.LONGER_START, "raise 'recovery'"
+    if any(one.phase == "after" for one in scenario.explicit):
+        yield advice.LONGER_RUN, "lengthen the 'hold' of the last 'after'"
+    steady = predicates(*(one.that for one in scenario.expect if one.phase == "before"))
+    if any(predicate.name == "connected" for predicate in steady):
+        yield advice.EXPECT_CONNECTED, "start the fault once the nodes have reconnected"
+    network = scenario.network
+    queries = [query for group in network.groups for query in queries_of(network, group)]
+    facts = {
+        vars(one)["fact"] for one in predicates(expectation.that) if isinstance(vars(one).get("fact"), str)
+    }
+    points = facts & points_in(queries)
+    if points and points <= points_in([query for query in queries if QUERIED_HEIGHT in repr(query)]):
+        yield advice.BY_HEIGHT, advice.MORE_HEIGHTS
+    for fact in points:
+        yield advice.MAP_POINT.format(fact), f"check the query for {fact} with 'seatrial probe'"

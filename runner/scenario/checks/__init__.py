@@ -1,0 +1,1 @@
+"""What a run must show: expectations, standard checks and waivers."""

@@ -1,0 +1,138 @@
+"""The waivers that apply to a scenario, and their effect on the standard checks."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from fnmatch import fnmatchcase
+
+from faults.fields import Targets
+from faults.twins import Twins
+from runner.networks.protocol import Waiver
+from runner.records.standard_checks import AppliedWaiver
+from runner.scenario.document.parse_context import Context
+from runner.scenario.model import All, Expectation, Named, Network, Scenario, Step
+from runner.scenario.observers.observe import protocols_of
+from runner.scenario.problems import Loc, nearest_or_all
+
+WHOLE_RUN = frozenset({"no_conflict", "nothing_lost", "nothing_twice", "linearizable"})
+"""The checks whose failures cannot be traced to one step."""
+_NOT_FOR_TWINS = ("up", "connected", "agree", "progress", "serves", "no_crash", "no_conflict", "never_back")
+
+
+def waivers_of(scenario: Scenario) -> tuple[AppliedWaiver, ...]:
+    """Return the waivers of the scenario, its network and its presets, with the steps that each covers."""
+    declared = [
+        *((waiver, "scenario") for waiver in scenario.waive),
+        *((waiver, "network") for waiver in scenario.network.waive),
+        *(
+            (waiver, f"preset {preset}")
+            for preset, protocol in protocols_of(scenario.network.observe, scenario.network.groups).items()
+            for waiver in protocol.waive
+        ),
+    ]
+    applied = []
+    for waiver, source in declared:
+        steps = _covered_steps(waiver, scenario.timeline)
+        if waiver.steps and (not steps or _is_undecidable(waiver, scenario.timeline)):
+            continue
+        nodes, fact = waiver.nodes or (), waiver.fact or ""
+        applied.append(AppliedWaiver(waiver.check, waiver.reason, source, steps, nodes, fact))
+    return tuple(dict.fromkeys([*applied, *_twin_waivers(scenario.timeline)]))
+
+
+def _covered_steps(waiver: Waiver, timeline: Iterable[Step]) -> tuple[str, ...]:
+    return tuple(step.name for step in timeline if not {step.name, step.kind}.isdisjoint(waiver.steps or ()))
+
+
+def _is_undecidable(waiver: Waiver, timeline: Sequence[Step]) -> bool:
+    return waiver.check in WHOLE_RUN and 0 < len(_covered_steps(waiver, timeline)) < len(timeline)
+
+
+def _twin_waivers(timeline: Iterable[Step]) -> Iterator[AppliedWaiver]:
+    for step in timeline:
+        if isinstance(step.fault, Twins):
+            nodes, reason = (*step.fault.of, step.fault.spares), "twins are faulty by design"
+            for check in _NOT_FOR_TWINS:
+                yield AppliedWaiver(check, reason, f"step {step.name}", nodes=nodes)
+
+
+def is_lasting(waiver: AppliedWaiver) -> bool:
+    """Return whether a waiver covers the whole run."""
+    return not waiver.steps or waiver.check in WHOLE_RUN
+
+
+def covers(waiver: AppliedWaiver, check: Named) -> bool:
+    """Return whether a waiver is about this condition."""
+    return waiver.check == check.predicate.name and waiver.fact in ("", vars(check.predicate).get("fact"))
+
+
+def without_nodes(check: Named, nodes: Iterable[str]) -> Named:
+    """Return a condition that leaves out these nodes, if it has targets."""
+    predicate, nodes = check.predicate, tuple(nodes)
+    if not (nodes and isinstance(predicate, Targets)):
+        return check
+    return replace(check, predicate=predicate.model_copy(update={"but": (*(predicate.but or ()), *nodes)}))
+
+
+def remaining(
+    checks: Iterable[Named], waivers: Collection[AppliedWaiver], network: Network
+) -> tuple[Named, ...]:
+    """Return what the waivers leave of some conditions."""
+    left = []
+    for check in checks:
+        own = [waiver for waiver in waivers if covers(waiver, check)]
+        if all(waiver.nodes for waiver in own):
+            narrowed = without_nodes(check, (node for waiver in own for node in waiver.nodes))
+            if not own or _has_targets(narrowed, network):
+                left.append(narrowed)
+    return tuple(left)
+
+
+def _has_targets(check: Named, network: Network) -> bool:
+    targets = check.predicate
+    assert isinstance(targets, Targets)
+    groups = (one for one in network.groups if (one.name in targets.of if targets.of else not one.helper))
+    return not network.surveyed or any(
+        not is_named(node, group.name, targets.but or ()) for group in groups for node in group.members
+    )
+
+
+def is_named(node: str, group: str, names: Iterable[str]) -> bool:
+    """Return whether one of the names selects a node by its group, its name or a pattern."""
+    return any(name in ("nodes", group) or fnmatchcase(node, name) for name in names)
+
+
+def conditions(expectation: Expectation) -> list[Named]:
+    """Return the conditions of a standard expectation."""
+    parts = expectation.that.parts if isinstance(expectation.that, All) else ()
+    return [part for part in parts if isinstance(part, Named)]
+
+
+def for_steps(expectation: Expectation, steps: Collection[str], network: Network) -> Expectation:
+    """Return a standard expectation as it applies during these steps, and in the recovery from them."""
+    waivers = [waiver for waiver in expectation.waivers if any(step in steps for step in waiver.steps)]
+    if not waivers:
+        return expectation
+    return replace(expectation, that=All(remaining(conditions(expectation), waivers, network)))
+
+
+def check_waivers(
+    waivers: Sequence[Waiver], loc: Loc, timeline: Sequence[Step], context: Context, *, is_shared: bool
+) -> None:
+    """Report the waivers that cannot apply. Those of a network (``is_shared``) may name steps of others."""
+    known = sorted({*(step.name for step in timeline), *context.faults})
+    for index, waiver in enumerate(waivers):
+        for name in () if is_shared else waiver.steps or ():
+            if name not in known:
+                text = f"'{name}' is neither a step nor a kind of fault{nearest_or_all(name, known)}"
+                context.report.add((*loc, index, "steps"), text)
+        if waiver.fact and context.facts is not None and waiver.fact not in context.facts:
+            text = f"there is no fact '{waiver.fact}'{nearest_or_all(waiver.fact, sorted(context.facts))}"
+            context.report.add((*loc, index, "fact"), text)
+        if _is_undecidable(waiver, timeline):
+            context.report.add(
+                (*loc, index, "steps"),
+                f"'{waiver.check}' examines the whole run, so it cannot be waived for only some of the "
+                "steps: move those to a scenario of their own, or remove 'steps'",
+            )

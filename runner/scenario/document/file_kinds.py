@@ -1,0 +1,14 @@
+"""Tells scenarios, gates and network files apart without validating them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from runner.scenario.document import overrides, yaml_parser
+
+
+def top_level_keys(file: Path) -> frozenset[str]:
+    """Return a YAML file's top-level keys; none if it is unreadable or not a mapping."""
+    raw = overrides.read_file(file, shown=str(file), problems=[])
+    data = None if raw is None else yaml_parser.read(raw, str(file)).data
+    return frozenset(data if isinstance(data, dict) else ())

@@ -1,0 +1,28 @@
+"""Recognises a key that is valid one level above or below the place where it was written."""
+
+from __future__ import annotations
+
+from runner.scenario.checks.expectations import ExpectationFields
+from runner.scenario.document.pydantic_errors import keys_of
+from runner.scenario.document.top_level import TOP_KEYS
+from runner.scenario.networks.groups import GroupFields
+from runner.scenario.networks.network import NETWORK_KEYS
+from runner.scenario.problems import Loc
+from runner.scenario.timeline.steps import STEP_KEYS
+
+_SECTIONS = {
+    (): ("at the top level", TOP_KEYS),
+    ("network",): ("under 'network'", NETWORK_KEYS),
+    ("network", "nodes"): ("under 'nodes'", keys_of(GroupFields)),
+    ("timeline",): ("directly in a step", STEP_KEYS),
+    ("expect",): ("directly in an expectation", keys_of(ExpectationFields)),
+}
+
+
+def nesting_hint(loc: Loc) -> str:
+    """Return where the unknown key at ``loc`` belongs, or "" if no adjacent section has it."""
+    path = tuple(part for part in loc[:-1] if isinstance(part, str))
+    for section, (place, keys) in _SECTIONS.items():
+        if section != path and (section == path[:-1] or section[:-1] == path) and loc[-1] in keys:
+            return f": it belongs {place}; check the indentation or the braces"
+    return ""

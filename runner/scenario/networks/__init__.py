@@ -1,0 +1,1 @@
+"""The section ``network``: drivers, groups, hosts and topologies."""

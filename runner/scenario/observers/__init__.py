@@ -1,0 +1,1 @@
+"""The section ``observe``: queries and their facts."""

@@ -1,0 +1,1 @@
+"""Descriptions of the syntax, for ``explain``, the manual and editors."""

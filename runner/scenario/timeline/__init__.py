@@ -1,0 +1,1 @@
+"""The section ``timeline``: steps, their targets and their times."""

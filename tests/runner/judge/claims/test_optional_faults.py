@@ -1,0 +1,43 @@
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from runner.judge.claims.optional_faults import required_proofs
+from runner.judge.judge import judge
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+
+def verdict(*, optional=("crash_point",), recovers=True, is_removed=True, is_alone=False):
+    journal = Journal(World(names(3), lambda t, node: {**chain(t), "synced": recovers or t < 10}), until=50)
+    if not is_alone:
+        journal.split(10.0, 14.0, [["n1"], ["n2", "n3"]])
+    journal.step("armed", "crash_point", 15, 20, targets=["n1"], claims=("crash_point",))
+    journal.model(15, {"syscalls": {"n1": [{"do": "kill"}]}}).model(20, {})
+    if is_removed:
+        journal.add("storage", 20.01, node="n1", what="crash_point_end", verified=True, why="no call")
+    checked = scenario(expect("after", "synced", of="faults", within="5s"))
+    return judge(replace(checked, resolved={"resolved": {"optional": optional}}), journal.events())
+
+
+@pytest.mark.parametrize(("recovers", "outcome"), [(True, "held"), (False, "violated")])
+def test_an_optional_fault_that_never_triggers_leaves_the_result_to_the_others(recovers, outcome):
+    result = verdict(recovers=recovers)
+    assert (result.verdict, result.faults[-1].effective) == (outcome, None)
+
+
+@pytest.mark.parametrize("change", [{"optional": ()}, {"is_removed": False}, {"is_alone": True}])
+def test_it_is_still_a_gap_if_requested_left_armed_or_alone(change):
+    assert verdict(**change).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize(("kind", "is_required"), [("link", False), ("fsync", False), ("crash_point", True)])
+def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
+    proofs = {
+        name: SimpleNamespace(
+            occurrence=SimpleNamespace(kind=name), effective=None, healed=True, evidence=[1]
+        )
+        for name in ("kill", kind)
+    }
+    searched = SimpleNamespace(resolved={"resolved": {"optional": [kind]}})
+    assert (kind in required_proofs(searched, proofs)) == is_required
