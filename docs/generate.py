@@ -110,6 +110,21 @@ def topics_page(title: str, about: str, *kinds: str) -> str:
     return "\n\n".join([f"# {title}", NOTE, about, *entries]) + "\n"
 
 
+def standard_checks() -> str:
+    """Replace the two tables of checks in their hand-written page."""
+    from runner.records.checks import STANDARD
+
+    rows = STANDARD.values()
+    recovery = ([f"`{r.name}`", r.about, r.needs] for r in rows if r.when == "recovery")
+    always = ([f"`{r.name}`", f"`{r.result}`", r.about, r.needs] for r in rows if r.when == "always")
+    tables = [
+        table(["check", "condition", "needs"], recovery),
+        table(["check", "result", "condition", "needs"], always),
+    ]
+    page = (HERE / "standard-checks.md").read_text()
+    return re.sub(r"(?m)^\| check \|.*(\n\|.*)+", lambda _: tables.pop(0), page)
+
+
 def gates() -> str:
     """Build the page of the keys of a gate file."""
     from runner.campaigns.gate import gate_fields
@@ -342,6 +357,7 @@ PAGES: dict[str, Callable[[], str]] = {
         "jitter, add another item to `links`.",
         "regions",
     ),
+    "standard-checks.md": standard_checks,
     "reference/gates.md": gates,
     "reference/observers.md": observers,
     "reference/workloads.md": workloads,

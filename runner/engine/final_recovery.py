@@ -9,7 +9,7 @@ from math import inf
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.state.occurrences import Event
-from runner.scenario.checks.standard_checks import HOLD_S
+from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 
 MAX_JUDGED_NODES = 100
 """Judging a larger network during its run takes too long, so it is watched for one more hold."""
@@ -42,7 +42,7 @@ class FinalRecovery:
         self._settled_at = min(self._settled_at, now)
         waited_s = now - self._settled_at
         if len(history.roster.nodes) > MAX_JUDGED_NODES:
-            return waited_s >= max(HOLD_S, history.hold_s())
+            return waited_s >= max(RECOVERY_HOLD_S, history.hold_s())
         if waited_s > max(LATE_EVIDENCE_S, 3 * history.hold_s()):
             return True
         if not self._is_decided and now >= self._next_check_at:

@@ -68,8 +68,9 @@ from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
 from runner.records.standard_checks import Derived
 from runner.redaction import IN_LOGS
-from runner.scenario.checks.standard_checks import bind, deadline_of
+from runner.scenario.checks.standard_checks import bind
 from runner.scenario.model import Expectation, Network
+from runner.scenario.standard.deadline import deadline_of
 
 TICK_S = 0.05
 MAX_START_WAIT_S = 60.0

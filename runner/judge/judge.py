@@ -24,9 +24,9 @@ from runner.judge.findings.logic import SEVERITY
 from runner.judge.observed.block_interval import Interval
 from runner.judge.observed.snapshot import Snapshot
 from runner.judge.signals.expressions import (
+    allows_no_grace,
     conjuncts,
     facts_needing_interval,
-    is_safety,
     progress_fact,
     random_facts,
     required_facts,
@@ -54,9 +54,9 @@ from runner.judge.windows.stop_conditions import WatchedCondition, conditions
 from runner.judge.windows.window import Window
 from runner.judge.windows.window_bounds import as_checked, frames_of
 from runner.judge.windows.window_result import resolve
-from runner.networks.protocol import CHECKS
 from runner.plan.control_trial import control_expectations
 from runner.predicates.predicate import Answer
+from runner.records.checks import STANDARD
 from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.checks.standard_checks import RECOVERY, bind, standard_checks
@@ -154,7 +154,7 @@ def judge(
 
     required = required_proofs(scenario, proofs)
     excuses = RunExcuses(index, required, HostStalls.of(index, unreported_s))
-    checks = standard_checks(replace(scenario, standard=frozenset(CHECKS)))
+    checks = standard_checks(replace(scenario, standard=frozenset(STANDARD)))
     looks_for_damage = scenario.format == 1 and stages and only is None
     history, cases, stop_conditions, peer_comparisons, damage = _evaluate_windows(
         scenario,
@@ -174,7 +174,7 @@ def judge(
     if recurring := [window for window, result in results if result.recurs]:
         _look_up_steady_failures(recurring, _new_history(scenario, index), journal, index, units)
         results = [_resolve_case(case) for case in cases]
-    applied = checks if scenario.standard == set(CHECKS) else standard_checks(scenario)
+    applied = checks if scenario.standard == set(STANDARD) else standard_checks(scenario)
     queries = QueryFailures(islice(journal, event_count) if stages and only is None else (), index)
     judged = (
         (_verdict(case, window, result, index, proofs, units), window)
@@ -422,7 +422,7 @@ def _cases(
             case.graces = [*graces(window)]
             # ``within`` allows gaps, but no safety failure. The list's own window requires the coverage.
             at_once = replace(expectation, within=None, missing=1.0)
-            case.wider += windows_for(filter(is_safety, members), frame.occurrence, at_once)
+            case.wider += windows_for(filter(allows_no_grace, members), frame.occurrence, at_once)
         cases.append(case)
     return cases
 

@@ -2,32 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Literal, Self, get_args
+from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
 from pydantic import BeforeValidator, Field, model_validator
 
 from faults.fields import DurationField, NamesField, Values, as_list, problem
 from faults.quorum import parse_quorum
+from runner.records.checks import STANDARD
 
-Check = Literal[
-    "up",
-    "connected",
-    "agree",
-    "progress",
-    "serves",
-    "available",
-    "no_crash",
-    "graceful_stop",
-    "no_conflict",
-    "never_back",
-    "nothing_lost",
-    "nothing_twice",
-    "no_stale_read",
-    "linearizable",
-]
-CHECKS: tuple[Check, ...] = get_args(Check)
-_BY_FACT = ("agree", "progress", "no_conflict", "never_back")
-_BY_NODE = (*_BY_FACT, "up", "connected", "serves", "no_crash", "graceful_stop")
+if TYPE_CHECKING:
+    CheckName = str
+else:
+    CheckName = Literal[tuple(STANDARD)]
 
 
 class Waiver(Values):
@@ -36,7 +22,7 @@ class Waiver(Values):
     Every verdict and gate decision lists the waivers that applied, with their reasons.
     """
 
-    check: Check
+    check: CheckName
     """Standard check to waive."""
     reason: Annotated[str, Field(pattern=r"\S")]
     """Why a healthy network does not meet the check."""
@@ -48,21 +34,21 @@ class Waiver(Values):
     nodes: Annotated[NamesField, Field(min_length=1)] | None = None
     """Nodes, groups or targets of a step that need not meet the check. Default: all nodes."""
     fact: str | None = None
-    """Fact for which to waive ``agree``, ``progress``, ``no_conflict`` or ``never_back``. Default: all."""
+    """Fact for which to waive a check that examines several, such as ``agree``. Default: all."""
 
     @model_validator(mode="before")
     @classmethod
     def _reject_bare_check(cls, value: Any) -> Any:
         if isinstance(value, str):
-            check = value if value in CHECKS else "CHECK"
+            check = value if value in STANDARD else "CHECK"
             raise ValueError(f"a waiver needs a check and a reason: write {{check: {check}, reason: WHY}}")
         return value
 
     @model_validator(mode="after")
     def _has_valid_scope(self) -> Self:
-        if self.fact and self.check not in _BY_FACT:
+        if self.fact and "fact" not in STANDARD[self.check].waivable_by:
             raise problem("fact", "'{check}' examines no single fact: remove 'fact'", check=self.check)
-        if self.nodes and self.check not in _BY_NODE:
+        if self.nodes and "nodes" not in STANDARD[self.check].waivable_by:
             text = "'{check}' is about the whole network: remove 'nodes', or narrow the workload's targets"
             raise problem("nodes", text, check=self.check)
         return self

@@ -72,7 +72,7 @@ class Predicate(Values):
     """Whether idle nodes meet the predicate itself."""
     delay_can_violate: ClassVar[bool] = False
     """Whether a host stall can violate this cumulative predicate on a correct network."""
-    is_safety: ClassVar[bool] = False
+    allows_no_grace: ClassVar[bool] = False
     """Whether a counterexample counts from a fault's first instant, despite the ``within`` of ``during``."""
     forbids_changes: ClassVar[bool] = False
     """Whether every change of ``fact`` is a violation."""

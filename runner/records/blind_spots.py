@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal, get_args
 
+from runner.records.checks import IncidentKind
+
 Defect = Literal[
     "crash",
     "silence",
@@ -23,17 +25,6 @@ INCLUDED: dict[str, Defect] = {"halt": "refused_writes", "fork": "conflict"}
 """The second defect that a name stands for in a gate's ``covers``."""
 AnalysisStatus = Literal["", "complete", "skipped", "failed"]
 """Empty if the run did not hold, is a trial of a search, or is from a version without the analysis."""
-IncidentKind = Literal[
-    "crash",
-    "conflict",
-    "container",
-    "rollback",
-    "lost_write",
-    "duplicate_write",
-    "stale_read",
-    "not_linearizable",
-    "unrecovered",
-]
 ALWAYS = "always"
 """The period that stands for all periods of a run."""
 

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from runner.records.cause import Cause
+from runner.records.checks import DAMAGE
 
-_SAFETY = (
-    "no_conflict", "prefix_intact", "nothing_lost", "never_back", "linearizable", "nothing_twice",
-    "no_stale_read", "unchanged", "no_crash",
-)  # fmt: skip
-_FORK = len(_SAFETY)
+_RANKS = {check: damage.rank for check, damage in DAMAGE.items()} | {"unchanged": 7}
+_FORK = max(_RANKS.values()) + 1
 LIVENESS = _FORK + 1
 """The rank of every failure that is not known to be one of safety."""
 
@@ -23,6 +21,6 @@ def failure_rank(causes: Iterable[Cause]) -> int:
 def _rank(cause: Cause) -> int:
     if cause.kind == "fork" and cause.fact == "finalized":
         return 0
-    if cause.condition in _SAFETY and cause.kind != "unresponsive":
-        return _SAFETY.index(cause.condition)
+    if cause.condition in _RANKS and cause.kind != "unresponsive":
+        return _RANKS[cause.condition]
     return _FORK if cause.kind == "fork" else LIVENESS

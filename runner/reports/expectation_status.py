@@ -21,7 +21,7 @@ from runner.judge.windows.window_bounds import EDGE_S
 from runner.predicates.logs.log import REPORT_LAG_S
 from runner.predicates.predicate import Answer
 from runner.reports.formatting import format_duration
-from runner.scenario.checks.standard_checks import HOLD_S, bind
+from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S, bind
 from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import All, Expectation, Named, Scenario, That
 
@@ -66,7 +66,7 @@ class ExpectationStatus:
         self._scenario, self._judge.scenario = scenario, replace(scenario, expect=expect)
         self._units = scenario.network.units
         windows = (
-            HOLD_S if expectation.standard else sum(within_and_hold(expectation, self._units))
+            RECOVERY_HOLD_S if expectation.standard else sum(within_and_hold(expectation, self._units))
             for expectation in scenario.expect
             if expectation.phase != "before"
         )

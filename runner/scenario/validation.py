@@ -14,7 +14,7 @@ from typing import Any
 import faults.fault
 import runner.predicates.predicate
 from faults.fields import Duration, format_value
-from runner.networks.protocol import CHECKS
+from runner.records.checks import STANDARD as STANDARD_CHECKS
 from runner.records.standard_checks import Derived
 from runner.scenario.checks.expectations import (
     ParsedExpectation,
@@ -172,7 +172,7 @@ class Checker:
         return fields
 
     def _with_standard_checks(self, scenario: Scenario, fields: StandardFields) -> Scenario:
-        checks = frozenset(self.origin.get(STANDARD, CHECKS if self.context.format > 1 else ()))
+        checks = frozenset(self.origin.get(STANDARD, STANDARD_CHECKS if self.context.format > 1 else ()))
         scenario = replace(
             scenario,
             format=self.context.format,

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from runner.devnet import bugs
-from runner.networks.protocol import CHECKS
+from runner.records.checks import STANDARD
 from tests.system.conftest import ROOT, SEED, causes
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
@@ -22,7 +22,7 @@ def test_devnet_has_at_least_ten_known_bugs():
 
 @pytest.mark.quick
 def test_each_known_bug_names_a_standard_check():
-    assert {bug["expectation"] for bug in KNOWN.values()} <= set(CHECKS)
+    assert {bug["expectation"] for bug in KNOWN.values()} <= set(STANDARD)
 
 
 @pytest.mark.parametrize("name", sorted(KNOWN))

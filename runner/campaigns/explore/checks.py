@@ -12,11 +12,11 @@ from runner.networks.protocol import Waiver
 from runner.plan.edits import without_step_targets
 from runner.predicates.chain.progress import Progress
 from runner.predicates.service.available import Available
-from runner.scenario.checks.standard_checks import OUTAGES_PER_DEADLINE
 from runner.scenario.checks.waivers import WHOLE_RUN
 from runner.scenario.checks.windows import DEADLINE_S, within_and_hold
 from runner.scenario.model import Expectation, Named, Scenario
 from runner.scenario.observers.observe import facts_of, protocols_of, queries_of
+from runner.scenario.standard.deadline import OUTAGES_PER_DEADLINE
 from runner.scenario.validation import RESOLVED, STANDARD
 
 Timeline = Sequence[Mapping[str, Any]]

@@ -9,8 +9,8 @@ from typing import Any
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Result
-from runner.judge.standard.unchecked_damage import KINDS
 from runner.records.blind_spots import Incident
+from runner.records.checks import damage_of
 from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.verdict import Verdict
 from runner.reports.formatting import count
@@ -33,9 +33,9 @@ def damage_in(verdict: Verdict) -> tuple[Incident, ...]:
 
 def _violations(verdict: Verdict) -> Iterator[Incident]:
     for result in (one for one in verdict.expectations if one.verdict == "violated"):
-        for check in (cause.condition for cause in result.causes):
-            if check in KINDS and (result.standard or not _is_waived(check, verdict)):
-                yield Incident(KINDS[check], result.failed_s or 0.0, (), f"{result.name}: {result.reason}")
+        for cause in result.causes:
+            if (kind := damage_of(cause)) and (result.standard or not _is_waived(cause.condition, verdict)):
+                yield Incident(kind, result.failed_s or 0.0, (), f"{result.name}: {result.reason}")
 
 
 def _is_waived(check: str, verdict: Verdict) -> bool:

@@ -9,6 +9,7 @@ from functools import lru_cache
 from runner.input_files import read_bytes
 from runner.judge.judge import judge
 from runner.judge.signals.expressions import is_irreversible
+from runner.records.checks import CHECKS
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict
@@ -16,7 +17,7 @@ from runner.scenario.document import yaml_parser
 from runner.scenario.loader import load
 from runner.scenario.model import All, Expectation, Named, Not, Scenario, That
 
-_INVARIANTS = frozenset({"no_conflict", "never_back", "no_crash", "log"})
+_FORBID_EVENTS = {"log", *(name for name, row in CHECKS.items() if row.forbids_event)}
 """Predicates that forbid an event. Others, such as ``agree``, may rightly fail outside their windows."""
 
 
@@ -62,7 +63,7 @@ def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
     after a fault, the gate must also notice a crash at any other time. Each expectation is paired with its
     predicate's name.
     """
-    not_always_checked = _INVARIANTS - _always_checked(scenario)
+    not_always_checked = _FORBID_EVENTS - _always_checked(scenario)
     for expectation in scenario.expect:
         for member in filter(is_irreversible, _members(expectation.that)):
             predicate_names = {part.predicate.name for part in parts_of(member)}

@@ -136,7 +136,7 @@ def _failed(samples: Sequence[SampleResult]) -> Spans:
 
 def _counterexamples(window: Window, track: Track) -> Spans:
     """Return the times of the failures that no delay can cause, such as a fork of finalized blocks."""
-    is_safe = _is_safety(track.that)
+    is_safe = _holds_however_slow(track.that)
     on_finality = any(getattr(one, "fact", "") == "finalized" for one in predicates(track.that))
 
     def is_counterexample(sample: SampleResult) -> bool:
@@ -194,7 +194,7 @@ def explains_history(window: Window, track: Track, finding: Finding) -> bool:
     """Return whether the excuses explain the failure of a condition on the window's whole history."""
     frame, check = window.frame, _predicate(track.that)
     doubt = _doubt(window) | times_of(frame.excuses, "delay", "liveness")
-    if not (doubt or frame.stalls) or (_is_safety(track.that) and not finding.outages):
+    if not (doubt or frame.stalls) or (_holds_however_slow(track.that) and not finding.outages):
         return False
     if check and check.forbids_changes:
         (fact,) = check.needs().facts
@@ -262,8 +262,7 @@ def _needs_response(expression: That) -> bool:
     return isinstance(expression, Named) and expression.predicate.needs().kind == "response"
 
 
-def _is_safety(expression: That) -> bool:
-    """Return whether a correct network meets a condition however slow it is."""
+def _holds_however_slow(expression: That) -> bool:
     check = _predicate(expression)
     if check and check.delay_can_violate:
         return False

@@ -42,7 +42,7 @@ from runner.predicates.connections.graph import adjacency
 from runner.predicates.connections.reported import missing_lists
 from runner.predicates.facts.node_bounds import comparable
 from runner.predicates.predicate import Answer, Finding
-from runner.scenario.checks.standard_checks import HOLD_S, RECOVERY, STEADY, bind
+from runner.scenario.checks.standard_checks import RECOVERY, RECOVERY_HOLD_S, STEADY, bind
 from runner.scenario.checks.waivers import conditions, for_steps
 from runner.scenario.checks.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
 from runner.scenario.model import All, Expectation, Scenario, That
@@ -191,7 +191,7 @@ class LiveJudge:
             return RecoveryStatus(has_recovered=False)
         recovery = self._standard_tracker(expectation, groups)
         if recovery is None:
-            return RecoveryStatus(has_recovered=now >= groups[-1].end + HOLD_S)
+            return RecoveryStatus(has_recovered=now >= groups[-1].end + RECOVERY_HOLD_S)
         is_closed = recovery.is_closed(now - LATER_S)
         has_recovered = recovery.state.has_lasted if is_closed else self._has_outlasted_hold(recovery)
         # The verdict ignores a sample just before the next fault, and only frequent samples can spare it.
@@ -206,7 +206,7 @@ class LiveJudge:
         if not recovery.has_recovered or start is None or snapshot is None:
             return False
         must_grow = any(one.predicate.required_rise() for one in conditions(recovery.expectation))
-        return not must_grow or last_rise(self._timeline_view(snapshot)) >= start + HOLD_S
+        return not must_grow or last_rise(self._timeline_view(snapshot)) >= start + RECOVERY_HOLD_S
 
     def awaits_own_recovery(self, now: float) -> bool:
         """Return whether an explicit ``after`` of a single step is still open, and has not been met."""
@@ -244,7 +244,7 @@ class LiveJudge:
             owed = owed_recovery(expectation, groups, self.history.quorums, self.scenario.network)
             if owed is None:
                 return None
-            owed = replace(owed, hold=Duration(HOLD_S + LATER_S / 2))
+            owed = replace(owed, hold=Duration(RECOVERY_HOLD_S + LATER_S / 2))
             self._recoveries[key] = self._recovery(owed, "", group.end, group.start)
         return self._recoveries[key]
 

@@ -338,10 +338,10 @@ def counts_events(expression: That) -> bool:
     )
 
 
-def is_safety(expression: That) -> bool:
+def allows_no_grace(expression: That) -> bool:
     """Return whether an expression forbids something for which no grace period allows."""
     if isinstance(expression, Named):
-        return expression.predicate.is_safety
+        return expression.predicate.allows_no_grace
     return isinstance(expression, Is) and counts_events(expression)
 
 

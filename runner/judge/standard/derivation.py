@@ -14,11 +14,13 @@ from runner.judge.signals.expressions import evaluate, predicates
 from runner.predicates.chain.progress import IntervalPredicate
 from runner.predicates.connections.graph import adjacency
 from runner.records.standard_checks import Derived
-from runner.scenario.checks.standard_checks import STEADY, idle_after_s, plain_facts
+from runner.scenario.checks.standard_checks import STEADY, idle_after_s
 from runner.scenario.checks.waivers import conditions
 from runner.scenario.checks.windows import BEFORE_WITHIN_S, HOLD_S
 from runner.scenario.model import Group, Scenario
-from runner.scenario.observers.observe import facts_of, points_in, protocols_of, queries_of
+from runner.scenario.observers.observe import points_in, protocols_of, queries_of
+from runner.scenario.standard.chain import plain_facts
+from runner.scenario.standard.conditions import declared_facts
 
 PATIENCE_S = 10.0
 """How long responding nodes have to connect, to agree on a plain value, or to report a further point."""
@@ -92,7 +94,7 @@ class Derivation:
         queries = () if group.helper or group.waits else queries_of(self._network, group)
         optional = {fact for query in queries if query.protocol for fact in query.protocol.optional}
         must_grow = any(query.protocol and query.protocol.blocks == "always" for query in queries)
-        declared = facts_of(queries) | ({"height"} if "head" in points_in(queries) else set())
+        declared = declared_facts(queries)
         for fact in sorted(points_in(queries) | declared & {*_CHAIN_FACTS, *self._plain}):
             patience_s = BEFORE_WITHIN_S if fact in _CHAIN_FACTS else PATIENCE_S
             is_overdue = fact in optional or (not must_grow and (is_idle or waited_s >= patience_s))

@@ -16,9 +16,9 @@ from runner.judge.state.occurrences import Occurrence
 from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows import window_bounds
 from runner.judge.windows.frame import Frame
+from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver
-from runner.scenario.checks.standard_checks import ON_BLOCKS
-from runner.scenario.checks.waivers import conditions, for_steps, without_nodes
+from runner.scenario.checks.waivers import conditions, for_steps, step_waivers, without_nodes
 from runner.scenario.model import All, Expectation, Network, Scenario
 
 
@@ -96,13 +96,11 @@ def standard_frames(
     if expectation.phase == "before" or not frame.spans:
         yield StandardFrame(expectation, frame)
         return
-    groups = groups_of(index, proofs)
+    groups, check = groups_of(index, proofs), conditions(expectation)[0].predicate.name
     # The final stop belongs to no step. Its window needs the last samples, from after the recovery.
-    judges_final_stop = (
-        index.judged_until > index.closed and conditions(expectation)[0].predicate.name == "no_crash"
-    )
+    judges_final_stop = index.judged_until > index.closed and check == "no_crash"
     waived_until = frame.closes - 2 * frame.sample_s if judges_final_stop else frame.closes
-    if index.judged_until > index.observed_until and conditions(expectation)[0].predicate.name in ON_BLOCKS:
+    if index.judged_until > index.observed_until and STANDARD[check].on_blocks:
         opens, closes = frame.closes, index.judged_until
         part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
         last_steps = {fault.step for group in groups[-1:] for fault in group.faults}  # their damage may last
@@ -187,4 +185,4 @@ def _recoveries(
 
 
 def _waivers(expectation: Expectation, group: FaultGroup) -> set[AppliedWaiver]:
-    return {one for one in expectation.waivers if any(fault.step in one.steps for fault in group.faults)}
+    return set(step_waivers(expectation, {fault.step for fault in group.faults}))

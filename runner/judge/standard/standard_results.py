@@ -7,20 +7,20 @@ from dataclasses import replace
 
 from runner.judge.claims.fault_verification import Proof
 from runner.judge.findings.finding import Answer
+from runner.judge.findings.logic import SEVERITY
 from runner.judge.standard.standard_frames import groups_of, owed_recovery
-from runner.judge.standard.unchecked_damage import KINDS, UncheckedDamage
+from runner.judge.standard.unchecked_damage import UncheckedDamage
 from runner.judge.standard.unstopped_versions import unstopped_versions
 from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import Incident
+from runner.records.checks import DAMAGE, damage_of
 from runner.records.standard_checks import NotChecked
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.checks.standard_checks import RECOVERY, StandardChecks
 from runner.scenario.model import Scenario
-
-_SEVERITY = {"violated": 0, "unknown": 1, "held": 2}
 
 
 def merged(
@@ -28,7 +28,7 @@ def merged(
 ) -> tuple[tuple[ExpectationVerdict, ...], list[NotChecked]]:
     """Keep the worst result of each standard check, unless that shows that the check did not apply."""
     results = tuple(results)
-    by_severity = sorted(results, key=lambda one: -_SEVERITY[one.verdict])
+    by_severity = sorted(results, key=lambda one: -SEVERITY[Answer(one.verdict)])
     worst = {one.name: one for one in by_severity if one.standard}
     lacking = {
         name: one
@@ -89,10 +89,11 @@ def with_damage(
     failed = {(cause.condition, cause.fact) for result in results for cause in result.causes}
     violated = damage.violated_checks()
     standard_failures = {cause.condition for one in results if one.standard for cause in one.causes}
-    waived = {
-        KINDS.get(one.check) for one in checks.waivers if one.check not in {*violated, *standard_failures}
+    unviolated = DAMAGE.keys() - {*violated, *standard_failures}
+    waived = {DAMAGE[one.check].kind for one in checks.waivers if one.check in unviolated}
+    known = {damage_of(cause) for one in results for cause in one.causes} | {
+        incident.kind for incident in incidents
     }
-    known = {KINDS.get(check) for check, _ in failed} | {incident.kind for incident in incidents}
     return (
         *(replace(one, waived=True) if one.kind in waived else one for one in incidents),
         *(incident for incident in violated.values() if incident.kind not in known),

@@ -16,22 +16,13 @@ from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.window import Window
 from runner.judge.windows.window_result import resolve
-from runner.records.blind_spots import Incident, IncidentKind
-from runner.scenario.checks.standard_checks import HOLD_S
+from runner.records.blind_spots import Incident
+from runner.records.checks import DAMAGE
+from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from runner.scenario.checks.waivers import conditions, for_steps
-from runner.scenario.checks.windows import HOLD_S as STALL_S
+from runner.scenario.checks.windows import HOLD_S
 from runner.scenario.model import Expectation, Named, Scenario
 
-KINDS: Mapping[str, IncidentKind] = {
-    "no_crash": "crash",
-    "no_conflict": "conflict",
-    "never_back": "rollback",
-    "nothing_lost": "lost_write",
-    "nothing_twice": "duplicate_write",
-    "no_stale_read": "stale_read",
-    "linearizable": "not_linearizable",
-}
-"""The incident that stands for a failure of each safety check."""
 _LAST_S = 3.0
 
 
@@ -52,7 +43,7 @@ class UncheckedDamage:
         for expectation in expectations if index.begun is not None else ():
             if expectation.phase == "after":
                 self._ends = _end_windows(expectation, scenario, index, proofs)
-            elif _check_of(expectation) in KINDS:
+            elif _check_of(expectation) in DAMAGE:
                 frames = standard_frames(expectation, scenario, index, proofs, units)
                 self._safety += (Window(one, excuses.added_to(frame, "always")) for one, frame, *_ in frames)
         self.windows = [*self._safety, *self._ends]
@@ -64,7 +55,7 @@ class UncheckedDamage:
             if (result := resolve(window)).answer is Answer.VIOLATED:
                 check, at = _check_of(window.expectation), result.failed_at or window.frame.closes
                 nodes = tuple(node for node, own in window.nodes.items() if Answer.VIOLATED in own.first)
-                found.setdefault(check, Incident(KINDS[check], at - self._zero, nodes, result.reason))
+                found.setdefault(check, Incident(DAMAGE[check].kind, at - self._zero, nodes, result.reason))
         return found
 
     def unrecovered(self, failed: Collection[tuple[str, str]]) -> Iterator[Incident]:
@@ -100,9 +91,13 @@ def _end_windows(
 ) -> list[Window]:
     """Return windows before the first fault and at the end; none if there was no time to recover."""
     groups = groups_of(index, proofs)
-    stall_s = float(index.learnt.get("hold_s") or STALL_S)
+    stall_s = float(index.learnt.get("hold_s") or HOLD_S)
     is_healed = groups and not any(fault.permanent for group in groups for fault in group.faults)
-    if not is_healed or abnormal_end(index) or index.closed - groups[-1].end < max(HOLD_S, 2 * stall_s):
+    if (
+        not is_healed
+        or abnormal_end(index)
+        or index.closed - groups[-1].end < max(RECOVERY_HOLD_S, 2 * stall_s)
+    ):
         return []
     if any(stall["to"] > index.closed - _LAST_S - stall_s for stall in index.stalls):
         return []

@@ -21,6 +21,7 @@ from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.signals import sample_results as rules
 from runner.judge.signals import stopping_nodes
 from runner.judge.signals.expressions import (
+    allows_no_grace,
     awaits_witness,
     conjuncts,
     counts_events,
@@ -29,7 +30,6 @@ from runner.judge.signals.expressions import (
     is_clean,
     is_cumulative,
     is_irreversible,
-    is_safety,
     predicates,
     progress_due,
     progress_limits,
@@ -199,7 +199,9 @@ class Window:
             track for track in self.member_tracks if track.cumulative and track.since is not None
         ]
         """The members that also count events just before and after the sampled spans, until that is over."""
-        self._refutable = [one for one in self._sampled if is_safety(one.that) and not one.is_irreversible]
+        self._refutable = [
+            one for one in self._sampled if allows_no_grace(one.that) and not one.is_irreversible
+        ]
         """The safety conditions that forget a counterexample, and so need the samples at the edges."""
         self._timing_only = timing_only
         self.forced_stops = [row for row in frame.excuses if row.scope == "damage"]

@@ -9,7 +9,7 @@ from itertools import takewhile
 from runner.plan import planner, times
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
-from runner.scenario.checks.standard_checks import HOLD_S
+from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from runner.scenario.model import Step
 
 
@@ -112,7 +112,7 @@ def _end_of_earlier_steps(plan: Plan, name: str) -> float | None:
 def _longest_recovery_s(plan: Plan, step: Step) -> float:
     """Return the longest ``within`` of the ``after: faults`` expectations, or a healthy network's wait."""
     if step.follows_recovery and plan.scenario.standard:
-        return HOLD_S + 1
+        return RECOVERY_HOLD_S + 1
     recoveries = (
         expectation
         for expectation in plan.scenario.expect

@@ -288,7 +288,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     detects_defect = "fork"
     also_in_own_unit = True  # forks that fill different slots have checkpoints with the same number
     cumulative: ClassVar[bool] = True
-    is_safety = True
+    allows_no_grace = True
     per_layer: ClassVar[bool] = True
     on_blocks: ClassVar[bool] = True
     fact: FactField
@@ -502,7 +502,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
     """
 
     cumulative: ClassVar[bool] = True
-    is_safety = True
+    allows_no_grace = True
     per_layer: ClassVar[bool] = True
     on_blocks: ClassVar[bool] = True
     fact: FactField

@@ -53,7 +53,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     lacked that block since a restart, and goes on to drop newer ones.
     """
 
-    is_safety = True
+    allows_no_grace = True
     per_layer: ClassVar[bool] = True
     on_blocks: ClassVar[bool] = True
     fact: FactField = "finalized"

@@ -37,7 +37,7 @@ class NoCrash(NodePredicate, name="no_crash"):
 
     detects_defect = "crash"
     cumulative: ClassVar[bool] = True
-    is_safety = True
+    allows_no_grace = True
     stop_within: DurationField | None = None
     """Maximum duration of each graceful stop. Default: a slow or forced stop is no violation."""
 

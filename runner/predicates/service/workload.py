@@ -261,7 +261,7 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
     """
 
     cumulative: ClassVar[bool] = True
-    is_safety = True
+    allows_no_grace = True
     lookup: ClassVar[str] = "read"
     registers: ClassVar[bool | None] = False
 

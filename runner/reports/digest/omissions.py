@@ -5,23 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from runner.records.blind_spots import ALWAYS, Incident
+from runner.records.checks import DAMAGE, STANDARD
 from runner.reports.digest.model import Detail, Item, Mark, Record
 from runner.reports.digest.wording import NOUNS, SUBJECTS, joined
 from runner.reports.formatting import count
 
 MAX_INCIDENTS = 3
 MAX_UNOBSERVED = 3
-_DAMAGE = {
-    "crash": "a crash",
-    "conflict": "conflicting finality",
-    "rollback": "a rollback",
-    "lost_write": "a lost write",
-    "duplicate_write": "a duplicate write",
-    "stale_read": "a stale read",
-    "not_linearizable": "a history that is not linearizable",
-    "unrecovered": "a network that had not recovered",
-}
-_ON_REQUESTS = {"serves", "nothing_lost", "nothing_twice", "no_stale_read"}
+_DAMAGE: dict[str, str] = {one.kind: one.noun for one in DAMAGE.values()}
+_DAMAGE["unrecovered"] = "a network that had not recovered"
+_ON_REQUESTS = {name for name, row in STANDARD.items() if row.uses_workload and row.lacks}
 
 
 def damage_headline(verdict: Record) -> str:

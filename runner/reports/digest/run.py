@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from runner.judge.standard.unchecked_damage import KINDS
+from runner.records.checks import damage_of
 from runner.records.exit_codes import NOT_HEALED
 from runner.records.verdict_file import read_verdict
 from runner.reports.blind_spots import NOT_ANALYSED
@@ -117,7 +117,7 @@ def quoting(items: list[Item], quotes: Sequence[str]) -> list[Item]:
 def _unreported(verdict: Record) -> list[Record]:
     """Return the incidents that no violation shows."""
     causes = [cause for rows in distinct_violations(verdict) for cause in causes_of(rows[0])]
-    shown = {(KINDS.get(one.condition), node) for one in causes for node in one.nodes}
+    shown = {(damage_of(one), node) for one in causes for node in one.nodes}
     return [
         one
         for one in verdict.get("incidents", ())

@@ -9,15 +9,16 @@ from fnmatch import fnmatchcase
 from faults.fields import Targets
 from faults.twins import Twins
 from runner.networks.protocol import Waiver
+from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import All, Expectation, Named, Network, Scenario, Step
 from runner.scenario.observers.observe import protocols_of
 from runner.scenario.problems import Loc, nearest_or_all
 
-WHOLE_RUN = frozenset({"no_conflict", "nothing_lost", "nothing_twice", "linearizable"})
+WHOLE_RUN = frozenset(name for name, row in STANDARD.items() if "steps" not in row.waivable_by)
 """The checks whose failures cannot be traced to one step."""
-_NOT_FOR_TWINS = ("up", "connected", "agree", "progress", "serves", "no_crash", "no_conflict", "never_back")
+_NOT_FOR_TWINS = [name for name, row in STANDARD.items() if row.module and "nodes" in row.waivable_by]
 
 
 def waivers_of(scenario: Scenario) -> tuple[AppliedWaiver, ...]:
@@ -109,9 +110,14 @@ def conditions(expectation: Expectation) -> list[Named]:
     return [part for part in parts if isinstance(part, Named)]
 
 
+def step_waivers(expectation: Expectation, steps: Collection[str]) -> list[AppliedWaiver]:
+    """Return an expectation's waivers for any of these steps."""
+    return [waiver for waiver in expectation.waivers if any(step in steps for step in waiver.steps)]
+
+
 def for_steps(expectation: Expectation, steps: Collection[str], network: Network) -> Expectation:
     """Return a standard expectation as it applies during these steps, and in the recovery from them."""
-    waivers = [waiver for waiver in expectation.waivers if any(step in steps for step in waiver.steps)]
+    waivers = step_waivers(expectation, steps)
     if not waivers:
         return expectation
     return replace(expectation, that=All(remaining(conditions(expectation), waivers, network)))

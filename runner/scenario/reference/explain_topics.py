@@ -7,6 +7,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from runner.records.checks import STANDARD
+
+
+def _checks(when: str) -> str:
+    return ", ".join(f"``{name}``" for name, row in STANDARD.items() if row.when == when)
+
+
 VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "duration": (
         "A number with a unit: ms, s, m, h, or a protocol time unit defined in ``network.units``. Format 2 "
@@ -223,9 +230,7 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "standard checks": (
         "The checks that a scenario in format 2 applies without any ``expect``. Each applies if the network "
         "provides its facts, workload or quorum; otherwise the verdict lists it as not checked.\n\nBefore "
-        "the faults and after each fault: ``up``, ``connected``, ``agree``, ``progress`` and ``serves``. "
-        "At all times: ``no_crash``, ``no_conflict``, ``never_back``, ``nothing_lost``, ``nothing_twice``, "
-        "``no_stale_read``, ``linearizable`` and ``available``. Once for each version: ``graceful_stop``."
+        f"the faults and after each fault: {_checks('recovery')}. At all times: {_checks('always')}."
         "\n\n``seatrial plan`` lists the checks of a scenario. See also ``recovery`` and ``waive``.",
         ("seatrial: 2",),
     ),

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from runner.engine.stall_extension import StallExtension
-from runner.scenario.checks.standard_checks import HOLD_S
+from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from tests.builders.simulated_engine import simulated_run
 
 SPLITS = [{"for": "4s", "partition": "halves", "name": name} for name in ("first", "second")]
@@ -31,8 +31,8 @@ def run_with_silence(monkeypatch, folder, silent_s):
 @pytest.mark.parametrize("silent_s", [0, 15])
 def test_a_step_follows_the_recovery_and_nothing_waits_for_the_deadline(monkeypatch, tmp_path, silent_s):
     (_, healed, second, last_heal, *_), end = run_with_silence(monkeypatch, tmp_path, silent_s)
-    assert silent_s + HOLD_S <= second - healed < silent_s + 2 * HOLD_S
-    assert HOLD_S <= end - last_heal < DEADLINE_S / 2
+    assert silent_s + RECOVERY_HOLD_S <= second - healed < silent_s + 2 * RECOVERY_HOLD_S
+    assert RECOVERY_HOLD_S <= end - last_heal < DEADLINE_S / 2
 
 
 def test_no_step_follows_a_missed_deadline(monkeypatch, tmp_path):
@@ -54,7 +54,7 @@ def test_a_halt_late_in_the_hold_is_followed_to_the_deadline(monkeypatch, tmp_pa
     monkeypatch.setitem(SCENARIO, "timeline", SPLITS[:1])
     (_, healed, *_), _ = run_with_silence(monkeypatch, tmp_path / "healthy", 0)
     with simulated_run(monkeypatch, tmp_path, **SCENARIO) as run:
-        run.hosts.halts_at = healed + HOLD_S - 0.5
+        run.hosts.halts_at = healed + RECOVERY_HOLD_S - 0.5
         run.end()
         assert run.when("end")[0] >= healed + DEADLINE_S
 

@@ -15,7 +15,8 @@ from runner.campaigns.gate.candidate.resync import wipe_each_group
 from runner.networks.drivers import driver_keys, is_disposable
 from runner.scenario.checks.standard_checks import RECOVERY
 from runner.scenario.checks.waivers import conditions
-from runner.scenario.observers.observe import facts_of, protocols_of, queries_of
+from runner.scenario.observers.observe import facts_of, queries_of
+from runner.scenario.standard.conditions import declared_blocks
 
 Adaptation = Literal[
     "leader", "groups", "relay", "mixed", "disk", "resync", "containers", "membership", "epoch", "pace"
@@ -107,8 +108,7 @@ def _epoch(draft: Draft) -> None:
 
 def _pace(draft: Draft) -> None:
     network = draft.network
-    protocols = protocols_of(network.observe, network.groups).values()
-    if not draft.base.workload and any(one.blocks == "on_demand" for one in protocols):
+    if not draft.base.workload and "on_demand" in declared_blocks(network):
         return
     owed = (part.predicate for one in draft.base.expect if one.name == RECOVERY for part in conditions(one))
     if progress := next((vars(check) for check in owed if check.name == "progress"), None):

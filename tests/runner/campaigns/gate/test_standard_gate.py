@@ -13,7 +13,7 @@ from runner.campaigns.trial_order import remaining_trials
 from runner.records.blind_spots import Incident
 from runner.records.standard_checks import NotChecked
 from runner.scenario import load
-from runner.scenario.checks.standard_checks import deadline_of
+from runner.scenario.standard.deadline import deadline_of
 from tests.runner.campaigns.builders import gate, results
 
 STANDARD = Path(__file__).parents[4] / "scenarios/standard"

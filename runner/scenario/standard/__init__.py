@@ -1,0 +1,1 @@
+"""The conditions of the standard checks. ``runner.records.checks`` names the module of each. Pure."""

@@ -1,0 +1,35 @@
+"""The standard checks on processes and connections."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from runner.predicates.connections.graph import Connected
+from runner.predicates.processes.crash import NoCrash
+from runner.predicates.standard import RunningUp
+from runner.records.standard_checks import NotChecked
+from runner.scenario.model import Scenario
+from runner.scenario.standard.conditions import (
+    Condition,
+    has_peers,
+    named,
+)
+
+
+def up(scenario: Scenario) -> Iterator[Condition]:
+    """Require every node that no fault has stopped."""
+    yield named(RunningUp())
+
+
+def connected(scenario: Scenario) -> Iterator[Condition]:
+    """Require one peer graph, if the steady state showed any connection."""
+    if has_peers(scenario.network):
+        no_graph = NotChecked("connected", "no connection between the nodes was observed before the faults")
+        yield no_graph if scenario.derived.unconnected else named(Connected())
+
+
+def no_crash(scenario: Scenario) -> Iterator[Condition]:
+    """Watch the helpers too."""
+    groups = scenario.network.groups
+    has_helpers = any(group.helper for group in groups)
+    yield named(NoCrash(of=tuple(group.name for group in groups) if has_helpers else None))

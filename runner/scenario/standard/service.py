@@ -1,0 +1,74 @@
+"""The standard checks on workloads and availability."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from faults.fields import Duration
+from runner.predicates.chain.progress import Progress
+from runner.predicates.service.linearizable import Linearizable
+from runner.predicates.service.workload import NoStaleRead, NothingLost, NothingTwice
+from runner.predicates.standard import AvailableInFaults, EachServes
+from runner.records.standard_checks import NotChecked
+from runner.scenario.checks.waivers import is_lasting, remaining, waivers_of
+from runner.scenario.model import Named, Scenario
+from runner.scenario.standard.conditions import (
+    Condition,
+    named,
+    on_fact,
+    stood_still,
+)
+from runner.scenario.standard.deadline import deadline_of
+from runner.workload.config import Workload
+
+SERVED_SHARE = 0.75
+
+
+def serves(scenario: Scenario) -> Iterator[Condition]:
+    """Require service from each recipient of each workload."""
+    for load in scenario.workload:
+        yield named(EachServes(load=load.name, each=True, share=f"{SERVED_SHARE:.0%}", latency=load.timeout))
+
+
+def nothing_lost(scenario: Scenario) -> Iterator[Condition]:
+    """Check the workloads that are read back."""
+    return (named(NothingLost(load=load.name)) for load in _appending(scenario) if load.find)
+
+
+def nothing_twice(scenario: Scenario) -> Iterator[Condition]:
+    """Check the workloads whose read-back can count."""
+    for load in _appending(scenario):
+        if load.find and (load.find.by_height or load.find.counts):
+            yield named(NothingTwice(load=load.name))
+
+
+def no_stale_read(scenario: Scenario) -> Iterator[Condition]:
+    """Check the workloads that read their own writes."""
+    return (named(NoStaleRead(load=load.name)) for load in _appending(scenario) if load.read)
+
+
+def linearizable(scenario: Scenario) -> Iterator[Condition]:
+    """Check the register workloads."""
+    return (named(Linearizable(load=load.name)) for load in scenario.workload if load.register)
+
+
+def _appending(scenario: Scenario) -> Iterator[Workload]:
+    return (load for load in scenario.workload if not load.register)
+
+
+def available(scenario: Scenario) -> Iterator[Condition]:
+    """Require the workloads, and the most final fact that has to rise, of a healthy quorum."""
+    network, deadline = scenario.network, deadline_of(scenario)
+    rising = (check for fact in ("finalized", "height") for check in on_fact(scenario, Progress, fact))
+    lasting = [waiver for waiver in waivers_of(scenario) if is_lasting(waiver)]
+    owed = remaining((check for check in rising if isinstance(check, Named)), lasting, network)
+    fact = vars(owed[0].predicate)["fact"] if owed and not scenario.derived.idle else None
+    if not network.has_quorum:
+        yield NotChecked("available", "the network declares no 'quorum'")
+    elif fact or scenario.workload:
+        limit, within = Duration(deadline.outage_s), Duration(deadline.seconds)
+        yield named(AvailableInFaults(fact=fact, within=limit, deadline=within))
+    elif owed:
+        yield stood_still(network, "available")
+    else:
+        yield NotChecked("available", "there is no workload, and no fact that has to rise")
