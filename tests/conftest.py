@@ -5,7 +5,6 @@ import os
 import re
 import shutil
 import sys
-import tarfile
 from collections.abc import Generator, Iterator
 from pathlib import Path
 
@@ -20,8 +19,6 @@ settings.register_profile("any machine", deadline=None)  # how long an example t
 settings.load_profile("any machine")
 gc.set_threshold(50_000)  # with the default, the collector takes a seventh of the tests' CPU time
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # each of thousands of subprocesses would compile its modules
-if hasattr(tarfile, "data_filter"):  # Debian 12's Python 3.11.2 has none
-    tarfile.TarFile.extraction_filter = staticmethod(tarfile.data_filter)
 
 LONG_FOLDERS = frozenset(
     ["agent", "browser", "chaos", "cluster", "conformance", "docker", "emulated", "networks", "system", "uml"]
@@ -118,7 +115,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
     yield  # raises if the test fails
-    is_live = not stages.LIVE_MARKERS.isdisjoint(mark.name for mark in item.iter_markers())
+    is_live = stages.is_live(mark.name for mark in item.iter_markers())
     if item.config.option.record and is_live and "tmp_path" in item.funcargs:
         store.record_test(item.nodeid, item.funcargs["tmp_path"])
 

@@ -8,7 +8,8 @@ from typing import Literal
 from runner.engine.end_time import closes_at
 from runner.judge.judge import judge
 from runner.judge.live.early_result import is_proved
-from runner.judge.live.live_judge import ExpectationStatus, LiveJudge
+from runner.judge.live.live_judge import LiveJudge
+from runner.judge.live.statuses import ExpectationStatus
 from runner.judge.state.occurrences import Event
 from runner.judge.verdict.outcome import UNVERIFIED
 from runner.plan.model import Plan

@@ -33,7 +33,7 @@ class FinalRecovery:
 
     def is_decided(self, now: float) -> bool:
         """Return whether watching for longer cannot give the last recovery a result. Format 1 has none."""
-        status, history = self._watch.standard_recovery(now), self._watch.history
+        status, history = self._watch.recoveries.standard_recovery(now), self._watch.history
         if not status.is_due:
             return status.has_recovered
         if not (status.has_recovered or status.is_missed):

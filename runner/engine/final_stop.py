@@ -8,7 +8,8 @@ from typing import Protocol
 from runner.engine.agent_events import AgentEvents
 from runner.engine.interfaces import EventLoop
 from runner.engine.scheduler import Scheduler
-from runner.judge.live.live_judge import STOP_REPORT_S, LiveJudge
+from runner.judge.live.live_judge import LiveJudge
+from runner.judge.live.run_so_far import STOP_REPORT_S
 from runner.judge.standard.unstopped_versions import unstopped_versions
 from runner.networks.drivers import is_disposable
 from runner.records.events.nodes import FinalStopEvent

@@ -6,8 +6,9 @@ from itertools import takewhile
 from math import inf
 
 from runner.judge.findings.finding import Answer
-from runner.judge.live.live_judge import LATER_S, LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.live_recovery import LiveRecovery
+from runner.judge.live.run_so_far import LATER_S
 from runner.plan.model import Plan, PlannedOccurrence
 
 LATE_WINDOW_S = 5.0
@@ -75,7 +76,7 @@ class RecoveryWait:
 
     def _follow_from(self, opens_s: float) -> list[LiveRecovery]:
         return [
-            self._watch.follow_recovery(expectation, self._began_s, opens_s)
+            self._watch.recoveries.follow_recovery(expectation, self._began_s, opens_s)
             for expectation in self._expectations
             if (expectation.phase, expectation.of) == ("after", "faults")
         ]
@@ -112,8 +113,8 @@ class RecoveryWait:
             self._recoveries.remove(recovery)
         if waiting or not self._watch.scenario.standard:
             return not waiting, ""
-        standard = self._watch.standard_recovery(zero + now)
+        standard = self._watch.recoveries.standard_recovery(zero + now)
         self.unmet = standard.unmet
         if standard.is_missed:
             return False, late_recovery(standard.unmet)
-        return standard.has_recovered and not self._watch.awaits_own_recovery(zero + now), ""
+        return standard.has_recovered and not self._watch.recoveries.awaits_own_recovery(zero + now), ""

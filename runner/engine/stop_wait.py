@@ -6,7 +6,8 @@ from dataclasses import replace
 from math import inf
 
 from runner.engine.scheduler import INTERACTIVE_LEAD_S
-from runner.judge.live.live_judge import LATER_S, LiveJudge
+from runner.judge.live.live_judge import LiveJudge
+from runner.judge.live.run_so_far import LATER_S
 from runner.plan import planner, step_order
 from runner.plan.model import Plan, PlannedOccurrence, StopsEnd
 

@@ -419,7 +419,7 @@ class Triggers:
         return plan, ""
 
     def _continue_if_recovered(self, plan: Plan, roll: PlannedOccurrence, now: float) -> tuple[Plan, str]:
-        status = self._watch.standard_recovery((self._clock.zero or 0.0) + now)
+        status = self._watch.recoveries.standard_recovery((self._clock.zero or 0.0) + now)
         _, batch_nodes = _last_batch(roll)
         if status.has_recovered:
             return planning.activate_batch(plan, roll.name, now + LEAD_S), ""

@@ -13,8 +13,8 @@ from math import inf
 from typing import Any
 
 from runner.engine.wait_notices import ANNOUNCE_AFTER_S, REPEAT_S
-from runner.judge.live.live_judge import ExpectationStatus as Pending
 from runner.judge.live.live_judge import LiveJudge
+from runner.judge.live.statuses import ExpectationStatus as Pending
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.signals.expressions import awaits_witness, conjuncts, is_cumulative, leaves
 from runner.judge.windows.window_bounds import EDGE_S

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.ci import false_pass
-from tests.ci.stages import LIVE_MARKERS
+from tests.ci.stages import is_live
 
 VARIABLE = "SEATRIAL_CI_RECORD"
 LIVE_EVENTS = frozenset(["socket.bind", "socket.connect", "os.kill", "os.killpg"])
@@ -54,7 +54,7 @@ class Classifier:
         return report
 
     def _no_retry(self, item: pytest.Function, error: pytest.ExceptionInfo[BaseException]) -> str:
-        if not self._live and LIVE_MARKERS.isdisjoint(mark.name for mark in item.iter_markers()):
+        if not self._live and not is_live(mark.name for mark in item.iter_markers()):
             return "it uses no live network or kernel"
         tests = item.config.rootpath / "tests"
         frames = [f for f in error.traceback if isinstance(f.path, Path) and f.path.is_relative_to(tests)]

@@ -29,6 +29,10 @@ FULL = {
 _MATCHERS = {stage: matcher(prefixes) for stage, prefixes in FULL.items()}
 
 
+def is_live(markers):
+    return not LIVE_MARKERS.isdisjoint(markers)
+
+
 def is_core(item):
     """``core`` without arguments covers all variants of a test; with arguments, those with these IDs."""
     mark = item.get_closest_marker("core")
@@ -45,7 +49,7 @@ def stage_of(item):
         return "quick"
     if "full" in markers:
         return full_stage_of(item.nodeid.partition("::")[0])
-    return "live" if markers & LIVE_MARKERS else "offline"
+    return "live" if is_live(markers) else "offline"
 
 
 if __name__ == "__main__":

@@ -57,14 +57,6 @@ CASES = {
         | {"later": Fault("later", "link", "n2", 9, 11), "zero": 4.4},
         {"always", "after"},
     ),
-    **{
-        f"amount that is released {lasts_s - 12:g} s after a pause across the deadline": (
-            {"topic": "leak", "gauge": "memory", "node": "n2", "at": 2.0, "size": 40, "lasts_s": lasts_s}
-            | {"later": Fault("later", "pause", "n2", 9, 14)},
-            violated,
-        )
-        for lasts_s, violated in ((14, {"always"}), (22, {"always", "after"}))
-    },
     "peak that a pause prolongs": (
         {"topic": "leak", "gauge": "memory", "node": "n2", "at": 8.3, "size": 40, "lasts_s": 8.7, "zero": 4.4}
         | {"later": Fault("later", "pause", "n2", 9, 16), "spells": Spells(-1.8, 2, 0.75, 0.95)},
@@ -92,6 +84,16 @@ def test_a_defect_fails_exactly_the_windows_that_claim_it(fields, violated):
 @pytest.mark.parametrize(("at", "verdict"), [(1.0, "inconclusive"), (inf, "held")])
 def test_a_wiped_node_must_regain_its_prefix(at, verdict):
     assert simulate(replace(BASE, topic="stuck", step="wipe", node="n3", at=at)).verdict.verdict == verdict
+
+
+@pytest.mark.parametrize("lasts_s", [14, 22])
+def test_an_amount_that_is_released_after_a_pause_across_the_deadline_is_undecided(lasts_s):
+    leak = replace(BASE, topic="leak", gauge="memory", node="n2", at=2.0, size=40, lasts_s=lasts_s)
+    verdict = simulate(replace(leak, later=Fault("later", "pause", "n2", 9, 14))).verdict
+    assert {one.phase: one.verdict for one in verdict.expectations} == {
+        "always": "violated",
+        "after": "unknown",
+    }
 
 
 def test_the_extra_poll_at_a_restart_does_not_shorten_the_stated_interval():

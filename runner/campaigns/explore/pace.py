@@ -137,7 +137,8 @@ def measure(scenario: Scenario, events: Iterable[Event], rounds: Sequence[Sequen
         while upcoming_rounds and timeline_start + upcoming_rounds[0].end <= snapshot.t:
             start, end = upcoming_rounds.pop(0)
             waiting[end] = [
-                judge.follow_recovery(expectation, start, end) for expectation in recovery_expectations
+                judge.recoveries.follow_recovery(expectation, start, end)
+                for expectation in recovery_expectations
             ]
         timings.recoveries.extend(_pop_recovered(waiting, timeline_start))
         leaders = claimed_leaders(snapshot, judge.history.roster)

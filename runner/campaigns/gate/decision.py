@@ -53,7 +53,7 @@ def decide(
 
     ``baseline`` has the earlier recovery times for the ``slower`` rule. ``problems`` describe started trials
     that are not accounted for. The ``interrupted`` trials count only for the ``never`` rules, and for
-    damage, failed containers and unreadable journals.
+    damage, outages, failed containers and unreadable journals.
     """
     refused = _refused_by_hosts(gate, results, interrupted)
     results = [result for result in results if result.trial.series not in refused]
@@ -68,7 +68,7 @@ def decide(
     checked_rules = [rule for rule in inexcusable if rule.gaps]
     if gate.format > 1:
         checked_rules.append(damage.no_damage([*results, *interrupted]))
-        if (liveness := damage.liveness(results)).gaps:
+        if (liveness := damage.liveness([*results, *interrupted])).gaps:
             checked_rules.append(liveness)
     if gate.candidate:
         checked_rules += candidate_rules.unmet(gate, results, interrupted)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import replace
-from itertools import dropwhile, groupby, pairwise
+from itertools import dropwhile, pairwise
 from math import inf
 
 from runner.judge.decision.soundness import possible_results
@@ -15,11 +14,12 @@ from runner.judge.findings.finding import Answer, Finding
 from runner.judge.findings.share import parse_share
 from runner.judge.findings.spans import ALWAYS, NEVER, Span, Spans
 from runner.judge.observed.block_interval import INTERVALS
-from runner.judge.observed.visibility import RESOLUTION_S, exceeds_resolution
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.signals.expressions import awaits_witness, conjuncts, is_cumulative, predicates
-from runner.judge.signals.sample_results import EPSILON, Resolution, SampleResult, runs, unknown
+from runner.judge.signals.sample_results import EPSILON, SampleResult, runs
 from runner.judge.signals.signal import Seen, Signal
 from runner.judge.windows.evaluator import Evaluation, Refutation
+from runner.judge.windows.leaks import LeakSignal
 from runner.judge.windows.window import Track, Window
 from runner.predicates.chain.progress import MIN_STALL_S
 from runner.predicates.predicate import Predicate
@@ -34,14 +34,14 @@ def evaluation_of(window: Window, track: Track, refutation: Refutation | None = 
     if track.cumulative:
         return _of_history(window, track, refutation)
     frame, is_recovery = window.frame, window.phase == "after"
-    signal = Signal(frame.sample_s, frame.least_hold_s if is_recovery else None).extend(track.all_results)
+    signal = LeakSignal(frame.sample_s, frame.least_hold_s if is_recovery else None).extend(track.all_results)
     # Outside a recovery, silence is a gap unless the condition is about responding.
     counts_silence = is_recovery or all(_needs_response(leaf) for leaf in conjuncts(track.that))
     doubt, noise = _doubt_of(window, track) | Spans(track.damaged), _noise(window, track)
-    if is_recovery:
-        doubt -= _lasting_leak(window, signal, doubt) - Spans(track.damaged)
     due, missing, notice_s = window.due(track), window.expectation.missing, _notice_s(window, track)
-    return Evaluation(signal, frame, due, missing, doubt, noise, notice_s, counts_silence, refutation)
+    evaluation = signal.evaluation(frame, due, missing, doubt, noise, notice_s, counts_silence, refutation)
+    certain = evaluation.undoubted() - Spans(track.damaged) if is_recovery else NEVER
+    return replace(evaluation, doubt=doubt - certain)
 
 
 def _of_history(window: Window, track: Track, refutation: Refutation | None) -> Evaluation:
@@ -54,30 +54,6 @@ def _of_history(window: Window, track: Track, refutation: Refutation | None) -> 
     return Evaluation(
         signal, frame, Spans([(frame.opens, max(frame.opens, window.end))]), refutation=refutation
     )
-
-
-def _lasting_leak(window: Window, signal: Signal, doubt: Spans) -> Spans:
-    """Return a leak that shows outside the doubted times too, and outlasts the time that the nodes lost."""
-    if signal.leak is None or doubt.overlapping(inf):
-        return NEVER
-    frame, leak = window.frame, Spans([signal.leak])
-    is_overdue = signal.leak[1] > frame.deadline + frame.stalls.lost_s(frame.opens, signal.leak[1])
-    is_certain = is_overdue and exceeds_resolution((leak - doubt).total, frame.sample_s)
-    return leak.grow(frame.sample_s, inf) if is_certain else NEVER
-
-
-def unsettled_excess(window: Window, track: Track) -> Resolution | None:
-    """Return unknown if the window, or a flap, ended during an unusual excess that is no failure yet."""
-    frame = window.frame
-    ends = [end for _, end in frame.spans[:-1]]
-    for _, samples in groupby(track.sample_results, lambda one: bisect_left(ends, one.t - EPSILON)):
-        *_, last = [list(run) for _, run in groupby(samples, lambda one: not one.finding.excess)]
-        t, finding = last[-1]
-        gap = finding.excess.unsettled if finding.excess and finding.answer is not Answer.VIOLATED else None
-        is_excused = last[0].t >= frame.excused_from and not finding.is_leak
-        if gap and t - last[0].t >= frame.tolerate_s and not is_excused:
-            return unknown(gap.text, gap.remedy)
-    return None
 
 
 def _noise(window: Window, track: Track) -> Spans:
@@ -244,14 +220,6 @@ def main_excuse(window: Window, start: float, end: float) -> Excuse:
     return row or Excuse(
         "doubt", "liveness", start, end, frame.stalls.describe(start, end, frame.zero), REMEDY
     )
-
-
-def excused(result: Resolution, excuse: Excuse | None) -> Resolution:
-    """Make a result unknown if it has an excuse, and name that."""
-    if excuse is None:
-        return result
-    verdict = "but that proves nothing" if result.answer is Answer.HELD else "not counted as a violation"
-    return unknown(f"{result.reason}; {verdict}, because {excuse.cause}", excuse.remedy)
 
 
 def _predicate(expression: That) -> Predicate | None:

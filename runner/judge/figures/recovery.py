@@ -19,6 +19,7 @@ from runner.judge.signals.sample_results import EPSILON, Resolution, SampleResul
 from runner.judge.signals.signal import Seen, Signal
 from runner.judge.state.index import JournalIndex
 from runner.judge.windows.evaluator import Evaluation
+from runner.judge.windows.leaks import is_lasting
 from runner.judge.windows.window import Frame, Window
 from runner.judge.windows.window_rules import Recovery
 from runner.predicates.chain.chain_safety import Agree
@@ -144,9 +145,8 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     recoveries: dict[object, Recovery] = {}  # many nodes have the same results
     verdicts = {}
     for node, results in nodes:
-        deadline = window.deadline_of(window.joint_track, node)
-        if (key := (deadline, results.hold_extension_s, *results.periods())) not in recoveries:
-            recoveries[key] = _node_recovery(window.frame, results, deadline, allows_gaps=allows_gaps)
+        if (key := (results.hold_extension_s, *results.periods())) not in recoveries:
+            recoveries[key] = _node_recovery(window.frame, results, allows_gaps=allows_gaps)
         verdicts[node] = _recovery_verdict(window, node, recoveries[key], result)
     return verdicts
 
@@ -180,7 +180,7 @@ def _recovery_verdict(window: Window, node: str, recovery: Recovery, result: Res
     results = window.nodes[node]
     is_refuted = results.answer is Answer.VIOLATED and _had_forbidden_event(window, node)
     is_refuted |= any(node in track.refuted_by for track in window.member_tracks)
-    is_refuted |= result.answer is Answer.VIOLATED and _has_lasting_excess(window, node)
+    is_refuted |= result.answer is Answer.VIOLATED and _has_lasting_failure(window, node)
     if result.answer is Answer.VIOLATED and _kept_failing(results, result):
         return NodeVerdict("violated", results.last.get(Answer.VIOLATED) or results.last[Answer.UNKNOWN])
     if recovery.start is not None and (recovery.has_lasted or result.start is not None) and not is_refuted:
@@ -192,9 +192,9 @@ def _recovery_verdict(window: Window, node: str, recovery: Recovery, result: Res
     return NodeVerdict("unknown", results.last.get(Answer.UNKNOWN, results.reason))
 
 
-def _node_recovery(frame: Frame, results: NodeResults, deadline: float, *, allows_gaps: bool) -> Recovery:
-    # The time by which an average was backdated does not count towards the hold.
-    frame = replace(frame, deadline=deadline, hold_s=frame.hold_s + results.hold_extension_s)
+def _node_recovery(frame: Frame, results: NodeResults, *, allows_gaps: bool) -> Recovery:
+    if results.hold_extension_s:  # the time by which an average was backdated is no part of the hold
+        frame = replace(frame, hold_s=frame.hold_s + results.hold_extension_s)
     signal, periods = Signal(frame.sample_s, frame.least_hold_s), results.periods()
     for start, end, answer in periods:
         signal.feed(start, _RESULTS[answer])
@@ -212,10 +212,10 @@ def _had_forbidden_event(window: Window, node: str) -> bool:
     )
 
 
-def _has_lasting_excess(window: Window, node: str) -> bool:
+def _has_lasting_failure(window: Window, node: str) -> bool:
     findings = (track.last for track in window.member_tracks if track.last)
     return window.nodes[node].answer is Answer.VIOLATED and any(
-        (one.is_leak or one.excess) and _node_result(one, node) is Answer.VIOLATED for one in findings
+        is_lasting(one) and _node_result(one, node) is Answer.VIOLATED for one in findings
     )
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from runner.judge.excuses.other_faults import OtherFaults
 from runner.judge.findings.spans import Spans
-from runner.judge.signals.signal import Signal
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.frame import Frame
+from runner.judge.windows.leaks import LeakSignal
 from runner.judge.windows.window_rules import Recovery
 from runner.predicates.predicate import Answer, Finding
 from runner.scenario.checks.windows import WindowTimes
@@ -31,7 +31,7 @@ class LiveRecovery:
         self.last = NOTHING_SEEN
         self._hold_s = times.hold_s
         self._watched_until = self.closes + late_s
-        self._signal = Signal(0.5, self._hold_s - SLACK_S)
+        self._signal = LeakSignal(0.5, self._hold_s - SLACK_S)
         self._evaluation: Evaluation | None = None
 
     @property
@@ -54,7 +54,7 @@ class LiveRecovery:
         frame = Frame(
             "", self.opens, self.deadline, self.closes, hold_s, self.fault_began_at, spans, sample_s=sample_s
         )
-        self._evaluation = Evaluation(self._signal, frame.among(others), Spans(spans))
+        self._evaluation = self._signal.evaluation(frame.among(others), Spans(spans))
 
     @property
     def has_recovered(self) -> bool:

@@ -77,6 +77,13 @@ class IntervalEstimator:
         measured = self.interval()
         return measured is not None and now - self.rises[-1][0] <= INTERVALS * measured.rise_s
 
+    def latest_outlier_s(self) -> float:
+        """Return the pause before the latest block if it is an outlier after steady growth; otherwise 0."""
+        gaps = [length for length, _ in _gaps(self.rises)]
+        return (
+            gaps[-1] if len(gaps) >= MIN_GAPS_BESIDE_OUTLIER and gaps[-1] > OUTLIER * max(gaps[:-1]) else 0.0
+        )
+
     def freeze(self, now: float) -> None:
         """Save what has been measured so far, so that later faults cannot distort it.
 

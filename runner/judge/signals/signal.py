@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum
 from math import inf
+from typing import Self
 
 from runner.judge.findings.finding import Answer, Finding
 from runner.judge.findings.spans import NEVER, Span, Spans
@@ -58,35 +59,32 @@ class Signal:
         self._last_known = -inf
         self.awaits_proof = False
         """Whether the latest pass needs more than time to count: a further rise, or a fuller average."""
-        self.leak: Span | None = None
-        """The period for which an amount has been above its limit, unless that was seen to end."""
         self.doubted_outages: list[Span] = []
         """The gaps in which an outage seemed to exceed its limit. The resolution does not excuse them."""
 
-    def extend(self, samples: Iterable[SampleResult]) -> Signal:
+    def extend(self, samples: Iterable[SampleResult]) -> Self:
         """Add results in order, and return the signal."""
         for t, finding in samples:
             self.feed(t, finding)
         return self
 
-    def feed(self, t: float, finding: Finding, *, continues: bool = False) -> None:
-        """Add the result at ``t``. With ``continues``, it has been seen ever since the previous result."""
+    def feed(self, t: float, finding: Finding, *, continues: bool = False) -> float:
+        """Add the result at ``t``, and return from when it counts.
+
+        With ``continues``, it has been seen ever since the previous result.
+        """
         seen, periods = Seen.of(finding), self.periods
         start = end = t
         if seen in (Seen.MET, Seen.FAILED):
             start = self._backdate(t, seen, finding)
             if seen is Seen.FAILED and finding.polled is not None and start == t:
                 start = end = min(t, max(finding.polled, periods[-1].end + EPSILON if periods else -inf))
-            is_leak = seen is Seen.FAILED and finding.is_leak
-            self.leak = (self.leak[0] if self.leak else start, t) if is_leak else None
         is_adjacent = continues or not exceeds_resolution(t - self.last_sample, self.sample_s)
         follows_gap = not continues and exceeds_resolution(start - self._last_known, self.sample_s)
         if periods and periods[-1].seen is seen and (is_adjacent or start < t):
             periods[-1].end, periods[-1].finding = max(end, periods[-1].end), finding
         else:
             periods.append(Period(seen, start, end, finding))
-        if self.leak and seen is Seen.FAILED and finding.excess:  # the passes between its failures were none
-            self.leak = min(self.leak[0], periods[-1].start), t
         if seen is Seen.FAILED or follows_gap:
             self._streak = None
         if seen is Seen.MET:
@@ -97,6 +95,7 @@ class Signal:
         if seen not in (Seen.GAP, Seen.SILENT):
             self._last_known = t
         self.last_sample = t
+        return start
 
     def _backdate(self, t: float, seen: Seen, finding: Finding) -> float:
         """Return from when a result counts, and drop the undecided periods that it settles."""

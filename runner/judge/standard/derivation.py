@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import pairwise
 from math import inf
 
 from runner.judge.decision import layer_split
 from runner.judge.decision.view import View
 from runner.judge.findings.finding import Answer
-from runner.judge.observed.block_interval import MIN_GAPS_BESIDE_OUTLIER, OUTLIER
 from runner.judge.signals.expressions import evaluate, predicates
 from runner.predicates.chain.progress import IntervalPredicate
 from runner.predicates.connections.graph import adjacency
@@ -63,7 +61,9 @@ class Derivation:
         for fact, check in self._plain.items():
             if evaluate(check, view).answer is not Answer.VIOLATED:
                 self._agreed_at[fact] = now
-        self._rest_s = max(self._rest_s, _latest_rest_s(view))
+        heights = view.memory.interval_estimators.get("height")
+        if heights and (rest_s := heights.latest_outlier_s()) > HOLD_S:
+            self._rest_s = max(self._rest_s, round(rest_s, 1))
         is_idle = (
             self._idle_after_s is not None and min(waited_s, now - last_rise(view)) >= self._idle_after_s
         )
@@ -101,14 +101,6 @@ class Derivation:
             if is_overdue and all(view.fact(node, fact) is None for node in group.members):
                 was_reported = any(node in view.of_layer(node).memory.series(fact) for node in group.members)
                 yield from () if was_reported else (fact,)
-
-
-def _latest_rest_s(view: View) -> float:
-    """Return the pause before the latest block, if it followed steady growth and outlasted the stall time."""
-    estimator = view.memory.interval_estimators.get("height")
-    gaps = [later - earlier for (earlier, _), (later, _) in pairwise(estimator.rises if estimator else ())]
-    is_rest = len(gaps) > MIN_GAPS_BESIDE_OUTLIER and gaps[-1] > max(HOLD_S, OUTLIER * max(gaps[1:-1]))
-    return round(gaps[-1], 1) if is_rest else 0.0
 
 
 def last_rise(view: View) -> float:

@@ -35,6 +35,7 @@ def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
 def stop_verdicts(index: JournalIndex, network: Network | None = None) -> Iterator[StopVerdict]:
     """Yield how each graceful stop ended."""
     groups = {node: group for group in (network.groups if network else ()) for node in group.members}
+    stalls = HostStalls.of(index)
     for stop in index.processes.graceful_stops:
         group = groups.get(stop.node) if stop.outcome == "forced" else None
         duration_s, line = stop.end - stop.began if stop.end < inf else None, stop.text or ""
@@ -47,16 +48,16 @@ def stop_verdicts(index: JournalIndex, network: Network | None = None) -> Iterat
             stop.forced,
             stop.outcome,
             line,
-            overdue=bool(network and group and _is_overdue(stop, group, network, index)),
+            overdue=bool(network and group and _is_overdue(stop, group, network, index, stalls)),
             version=declared_version(index, group, stop.node, stop.process_started) if group else "",
         )
 
 
-def _is_overdue(stop: Stop, group: Group, network: Network, index: JournalIndex) -> bool:
+def _is_overdue(stop: Stop, group: Group, network: Network, index: JournalIndex, stalls: HostStalls) -> bool:
     if stop in index.accepted_stops:
         return False
     is_declared = group.stop_s() is not None or network.driver in ("docker", "kubernetes")
-    return is_declared and HostStalls.of(index).lost_s(stop.began, stop.end) < STALLED_SHARE * stop.timeout_s
+    return is_declared and stalls.lost_s(stop.began, stop.end) < STALLED_SHARE * stop.timeout_s
 
 
 def _crashes(index: JournalIndex) -> Iterator[Incident]:

@@ -1,7 +1,8 @@
-"""The one evaluator: decides a condition's window from its signal, the window's rule and the excuses.
+"""The one evaluator: applies a window's rule to a condition's signal and its excuses.
 
 The condition is held if it meets the rule with every unknown time counted as a failure. It is violated if it
 breaks the rule with every unknown or doubted time counted as a pass. Otherwise it is unknown.
+``window_result`` makes these answers the result of a window.
 """
 
 from __future__ import annotations
@@ -100,7 +101,7 @@ class Evaluation:
         signal, worst = self.signal, self.worst()
         failed = signal.spans(Seen.FAILED)
         followed = self.window | Spans([(self.window[-1][1], signal.last_sample)])
-        assumed = signal.maybe_met(followed) - (self._leak & self.frame.stalls.disruptions)
+        assumed = self._maybe_met(followed)
         assumed |= Spans((start + EPSILON, end - EPSILON) for start, end in self._unwatched)
         doubted = (failed.grow(0.0, self.frame.sample_s) & self.doubt).grow(-EPSILON, -EPSILON)
         assumed |= doubted if doubt_passes else NEVER
@@ -108,6 +109,13 @@ class Evaluation:
         return Reading(
             assumed, failed - self.doubt, proofs, worst.silences - self.doubt, NEVER, self._certain_s
         )
+
+    def _maybe_met(self, window: Spans) -> Spans:
+        return self.signal.maybe_met(window)
+
+    def undoubted(self) -> Spans:
+        """Return the failures of a recovery that have outlasted what put them in doubt."""
+        return NEVER
 
     @cached_property
     def _unwatched(self) -> Spans:
@@ -161,26 +169,22 @@ class Evaluation:
         if is_open_ended:
             passing = self.signal.spans(Seen.MET, Seen.EARLY, Seen.IDLE)
             possible += [failure for failure in worst.failures()[-1:] if not passing.overlapping(failure[1])]
-        return (Answer.UNKNOWN if possible else Answer.HELD), possible
+        return (Answer.HELD if worst.met and not possible else Answer.UNKNOWN), possible
 
     # -- recovers
 
-    @cached_property
-    def _leak(self) -> Spans:
-        return Spans([self.signal.leak]).grow(EPSILON, EPSILON) if self.signal.leak else NEVER
-
-    @cached_property
     def _rule(self) -> Recovers:
-        """The window's rule. No fault exempts a leak that was not seen to end."""
-        rule = self.frame.recovers
-        return replace(rule, exempt=rule.exempt - self._leak, followed_until=self._followed_until)
+        return replace(self.frame.recovers, followed_until=self._followed_until)
+
+    def _outwaits(self, fault_end: float) -> bool:
+        return fault_end <= self.frame.closes
 
     @cached_property
     def _followed_until(self) -> float:
         """Until when a failure is watched that another fault excuses as the window closes."""
         frame = self.frame
         ends = [end for _, start, end in frame.others.excusing if start <= self.signal.last_sample]
-        if not ends or (max(ends) > frame.closes and not self._leak):
+        if not ends or not self._outwaits(max(ends)):
             return -inf
         excuses = (row.end for row in frame.excuses if row.effect == "exempt" and row.start <= frame.closes)
         until = max(excuses, default=-inf) + resolution_s(frame.sample_s) + 2 * frame.sample_s
@@ -189,13 +193,13 @@ class Evaluation:
     @cached_property
     def recovery(self) -> Recovery:
         """The recovery as observed, which gives its time."""
-        return self._rule.recovery(self.seen)
+        return self._rule().recovery(self.seen)
 
     def recovers(self) -> Answer:
         """Decide a window in which the condition must recover."""
         if self.refutation:
             return self.refutation.answer
-        worst = self._rule.recovery(self.worst())
+        worst = self._rule().recovery(self.worst())
         rule = self._lenient_rule()
         best = rule.recovery(self.best(doubt_passes=True))
         is_failing = self.recovery.outlasts_excuse or self.ends_failing(worst)
@@ -232,14 +236,16 @@ class Evaluation:
             end + frame.sample_s for _, end in self.doubt.overlapping(frame.opens, closes) if end < inf
         )
         deadline = frame.deadline + delay_s
+        # If the last failure is one interval before the deadline (10% more for jitter), the recovery may have
+        # come in time. The deadline then moves to halfway between the next sample and the one after it.
         for _, last_failed in self.signal.spans(Seen.FAILED).overlapping(-inf, deadline)[-1:]:
             if COMMAND_S < deadline - last_failed < 1.1 * frame.sample_s:
-                deadline = last_failed + 1.5 * frame.sample_s  # the next sample may show a timely recovery
+                deadline = last_failed + 1.5 * frame.sample_s
         return replace(
-            self._rule,
+            self._rule(),
             deadline=deadline,
             closes=max([closes, *doubt_ends]),
-            doubted=times_of(frame.excuses, "doubt", "relapse") - (self._leak - frame.others.active),
+            doubted=times_of(frame.excuses, "doubt", "relapse"),
         )
 
     def is_recurring(self, recovery: Recovery, until: float = inf) -> bool:
@@ -284,21 +290,13 @@ class Evaluation:
             return t - failing_since <= 2 * resolution_s(self.frame.sample_s) + self.frame.sample_s
         return recovery.start is not None and not recovery.has_lasted and self.signal.awaits_proof
 
-    def awaits_end_of_leak(self, t: float) -> bool:
-        """Return whether a leak must be watched at ``t``, to see whether it outlasts its excuses."""
-        frame = self.frame
-        if self._has_open_excess:
-            return True
-        if not self._leak or self.late_recovery.has_lasted:
-            return False
-        doubt = times_of(frame.excuses, "doubt", "liveness") | times_of(frame.excuses, "delay", "liveness")
-        certain_s = (self._leak - doubt - frame.others.active).total - frame.sample_s
-        overdue = frame.deadline + frame.stalls.lost_s(frame.opens, t) + 2 * frame.sample_s
-        return t < max(self._followed_until, overdue) or not exceeds_resolution(certain_s, frame.sample_s)
+    def follows_late_failure(self, t: float) -> bool:
+        """Return whether a condition of a list that has not recovered must still be watched at ``t``."""
+        return self._has_open_excess
 
     @property
     def _has_open_excess(self) -> bool:
-        """Whether an amount that is no failure yet has been above its limit since before the close."""
+        """Whether a value that is no failure yet has been above its limit since before the close."""
         excesses = (one.finding.excess for one in self.signal.periods[-1:] if one.seen is not Seen.FAILED)
         return any(excess and excess.since <= self.frame.closes for excess in excesses)
 
@@ -306,12 +304,12 @@ class Evaluation:
         """Return whether something began in the window that is a failure only if it lasts."""
         if last.seen is not Seen.FAILED:
             return self._has_open_excess and self.recovery.start is not None
-        had_recovered = self.recovery.has_lasted or (self.recovery.relapse is not None and bool(self._leak))
-        lead_s = resolution_s(self.frame.sample_s) + self.frame.sample_s if self._leak else 0.0
-        is_excused = self.frame.excused_from - lead_s <= last.start <= self.frame.closes
-        return had_recovered and is_excused and t < self._followed_until
+        return self._may_be_excused_relapse(last.start) and t < self._followed_until
+
+    def _may_be_excused_relapse(self, start: float) -> bool:
+        return self.recovery.has_lasted and self.frame.excused_from <= start <= self.frame.closes
 
     @cached_property
     def late_recovery(self) -> Recovery:
         """The recovery if there is no deadline."""
-        return replace(self._rule, deadline=inf, closes=inf).recovery(self.seen)
+        return replace(self._rule(), deadline=inf, closes=inf).recovery(self.seen)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from math import inf
 
@@ -53,7 +53,7 @@ class HiddenRecoveries:
         """Return when a pass from ``t`` on first included the failing nodes that were stopped then."""
         return max((end for _, start, end in self._absences if start <= t < end), default=t)
 
-    def stopped_by(self, t: float, deadline_of: Callable[[str], float]) -> list[str]:
+    def stopped_by(self, t: float, deadline: float) -> list[str]:
         """Return the nodes that had been stopped by ``t``, and were not seen to comply in time."""
-        late = {node for node, start, end in self._absences if start <= t and end > deadline_of(node)}
+        late = {node for node, start, end in self._absences if start <= t and end > deadline}
         return sorted(late.union(node for node, stopped_at in self._stopped_at.items() if stopped_at <= t))

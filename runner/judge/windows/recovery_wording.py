@@ -3,69 +3,31 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
 from itertools import takewhile
 from math import inf
 
-from runner.judge.excuses import doubts
 from runner.judge.excuses.other_faults import EDGE_S
-from runner.judge.excuses.refutations import refutation_of
 from runner.judge.findings import advice
-from runner.judge.findings.share import names
 from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.signals import sample_results as rules
-from runner.judge.signals.sample_results import EPSILON, POLL_MORE, Resolution, SampleResult, unknown
+from runner.judge.signals.sample_results import EPSILON, POLL_MORE, SampleResult
 from runner.judge.signals.signal import Seen
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.window import Frame, Track, Window
 from runner.judge.windows.window_rules import Recovery
+from runner.judge.windows.wording import Wording, cut_short, nothing_examined
 from runner.predicates.predicate import Answer
 
 _BETWEEN_POLLS = "the deadline fell between two observations"
 
 
-def resolve_recovery(window: Window, track: Track) -> Resolution:
-    """Decide whether one condition of an ``after`` expectation recovered by its deadline."""
-    frame = window.frame
-    evaluation = doubts.evaluation_of(window, track, refutation_of(window, track))
-    answer = evaluation.recovers()
-    if evaluation.refutation:
-        failure, excuse = evaluation.refutation
-        violation = _violated(f"{_when(frame, failure.t)}: {failure.finding.reason}", failure)
-        return violation if answer is Answer.VIOLATED else doubts.excused(violation, excuse)
-    if answer is Answer.HELD:
-        return _unproved(window, track, evaluation.recovery) or _recovered(window, track, evaluation)
-    if answer is Answer.VIOLATED:
-        return _failure(window, track, evaluation)
-    if evaluation.without_doubt().recovers() is Answer.VIOLATED:
-        relapse = evaluation.recovery.relapse
-        since = relapse.lost_at if relapse else frame.opens
-        return doubts.excused(
-            _failure(window, track, evaluation), doubts.main_excuse(window, since, window.end)
-        )
-    return _undecided(window, track, evaluation)
+def refuted(window: Window, failure: SampleResult) -> Wording:
+    """Describe a counterexample."""
+    return _violated(f"{when(window.frame, failure.t)}: {failure.finding.reason}", failure)
 
 
-def _unproved(window: Window, track: Track, recovery: Recovery) -> Resolution | None:
-    """Return unknown if something other than a gap in the samples may have hidden a failure."""
-    frame, last = window.frame, track.sample_results[-1]
-    if track.is_irreversible and last.is_gap and not frame.cut_short:  # its last result covers the window
-        return unknown(last.finding.reason, last.finding.remedy)
-    if track.withdrawn and track.withdrawn.overall and frame.excused_from > frame.closes:
-        return unknown(track.withdrawn.reason, track.withdrawn.remedy)
-    for t, finding in track.sample_results:
-        # At one request per second, four slow seconds do not move the median latency.
-        start, end = finding.failing_period or (t, t)
-        if t > frame.deadline and exceeds_resolution(min(end, frame.excused_from) - start, frame.sample_s):
-            text = f"no request was served in time for {end - start:.1f} s, from {_when(frame, start)}"
-            return unknown(f"{text}, but too few were sent to decide", "increase the workload's 'rate'")
-    if nodes := track.hidden.stopped_by(recovery.start or 0.0, partial(window.deadline_of, track)):
-        text = f"a later fault stopped {names(nodes)} before recovery was seen there"
-        return unknown(text, "start that fault later, shorten 'within', or exclude its targets with 'but'")
-    return None
-
-
-def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resolution:
+def held(window: Window, track: Track, evaluation: Evaluation) -> Wording:
+    """Describe a recovery, and date it."""
     last_pass = next(sample.finding for sample in reversed(track.all_results) if sample.answer is Answer.HELD)
     start = evaluation.recovery.start or 0.0
     timing = _timing_caveats(window, evaluation, start) if track is window.joint_track else []
@@ -73,29 +35,25 @@ def _recovered(window: Window, track: Track, evaluation: Evaluation) -> Resoluti
     first_checks = {results.periods()[0][0] for results in window.nodes.values()}
     early_passes = (one.t for one in track.sample_results[:2] if one.answer is Answer.HELD)
     start = max([start, *first_checks.intersection(early_passes)])
-    if (shown := track.hidden.shown_at(start)) > max(start, window.frame.deadline):
-        timing.append("the deadline was postponed for a paused node")
-    start = shown
+    start = track.hidden.shown_at(start)
     if track.is_irreversible:  # the poll that it waited for shows that nothing had happened meanwhile
         earlier = (one for one in reversed(track.sample_results) if one.t < start)
         start = min((one.t for one in takewhile(lambda one: one.finding.early, earlier)), default=start)
     caveats = (*last_pass.caveats, *timing)
-    text = f"holds from {_when(window.frame, start)}"
-    return Resolution(
-        Answer.HELD, text, start=start, distance=0.0, coverage=last_pass.coverage, caveats=caveats
-    )
+    text = f"holds from {when(window.frame, start)}"
+    return Wording(text, start=start, distance=0.0, coverage=last_pass.coverage, caveats=caveats)
 
 
 def _timing_caveats(window: Window, evaluation: Evaluation, start: float) -> list[str]:
     frame, caveats = window.frame, []
     if relapse := evaluation.recovery.relapse:
-        caveats.append(f"the condition was first met {_when(frame, relapse.met_at)}, but did not last")
+        caveats.append(f"the condition was first met {when(frame, relapse.met_at)}, but did not last")
     samples = window.joint_track.sample_results
     failures = [sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.t > start]
     if brief := [t for t in failures if t < frame.excused_from]:
-        caveats.append(f"the condition failed again in {len(brief)} samples, first {_when(frame, brief[0])}")
+        caveats.append(f"the condition failed again in {len(brief)} samples, first {when(frame, brief[0])}")
     elif lapses := evaluation.recovery.lapses:
-        caveats.append(f"a node was briefly unresponsive {_when(frame, lapses[0][0])}")
+        caveats.append(f"a node was briefly unresponsive {when(frame, lapses[0][0])}")
     if frame.excused_from + EDGE_S < frame.closes - frame.sample_s:
         fault, *_ = min(frame.others.excusing, key=lambda period: period[1])
         excused = f"; the condition then failed in {len(failures) - len(brief)} samples"
@@ -104,11 +62,11 @@ def _timing_caveats(window: Window, evaluation: Evaluation, start: float) -> lis
         watched = f"{window.end - frame.opens:.0f} of {frame.closes - frame.opens:.0f} s"
         caveats.append(f"the run ended early, so the recovery was watched for {watched}")
     if (earlier := evaluation.without_gaps().recovery.start) is not None and earlier < start:
-        caveats.append(f"it may have recovered {_when(frame, earlier)}, but its result was then unknown")
+        caveats.append(f"it may have recovered {when(frame, earlier)}, but its result was then unknown")
     return caveats
 
 
-def _failure(window: Window, track: Track, evaluation: Evaluation) -> Resolution:
+def violation(window: Window, track: Track, evaluation: Evaluation) -> Wording:
     """Describe a condition that keeps failing briefly, relapsed, or missed its deadline."""
     frame, samples, recovery = window.frame, track.all_results, evaluation.without_gaps().recovery
     if recovery.has_lasted and recovery.lapses:
@@ -116,7 +74,7 @@ def _failure(window: Window, track: Track, evaluation: Evaluation) -> Resolution
         last_inside = max((start for start, _ in lapses if start <= frame.closes), default=lapses[0][0])
         last = next(sample for sample in samples if sample.t >= last_inside - EPSILON)
         text = (
-            f"met {_when(frame, recovery.start or 0.0)}, but kept failing: {len(lapses)} times, "
+            f"met {when(frame, recovery.start or 0.0)}, but kept failing: {len(lapses)} times, "
             f"from {lapses[0][0] - frame.opens:.1f} s to {lapses[-1][1] - frame.opens:.1f} s"
         )
         return _violated(f"{text}: {last.finding.reason}", last)._replace(recurs=True)
@@ -129,7 +87,7 @@ def _failure(window: Window, track: Track, evaluation: Evaluation) -> Resolution
             if one.t > lost.lost_at and one.answer is Answer.HELD and one.t in passes
         )
         end = next((f"{t - frame.opens:.1f} s" for t in met_again), "the end of the window")
-        text = f"met {_when(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end}"
+        text = f"met {when(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end}"
     else:
         text = f"not met within {frame.deadline - frame.opens:g} s of {_origin(frame)}"
         text += _hold_note(frame, samples)
@@ -162,43 +120,43 @@ def _failure_at_deadline(frame: Frame, samples: Sequence[SampleResult]) -> Sampl
     )
 
 
-def _undecided(window: Window, track: Track, evaluation: Evaluation) -> Resolution:
+def undecided(window: Window, track: Track, evaluation: Evaluation) -> Wording:
     """Explain why neither a recovery nor a violation is certain."""
     frame, samples, recovery = window.frame, track.sample_results, evaluation.recovery
     gaps = evaluation.gaps
     if recovery.outlasts_excuse:
         fault, *_ = max(frame.others.excusing, key=lambda period: period[1])
-        text = f"met {_when(frame, recovery.start or 0.0)}, but not again after '{fault}'"
-        return unknown(f"{text}: {samples[-1].finding.reason}", f"expect a recovery after '{fault}' too")
+        text = f"met {when(frame, recovery.start or 0.0)}, but not again after '{fault}'"
+        return Wording(f"{text}: {samples[-1].finding.reason}", f"expect a recovery after '{fault}' too")
     if recovery.has_lasted and gaps.overlapping(recovery.start or 0.0):
         gap = rules.gap_in(samples, gaps[-1])
-        return unknown(
-            f"met {_when(frame, recovery.start or 0.0)}, but not seen to last: {gap.reason}", gap.remedy
+        return Wording(
+            f"met {when(frame, recovery.start or 0.0)}, but not seen to last: {gap.reason}", gap.remedy
         )
     if recovery.has_lasted and not frame.cut_short:
         if evaluation.ends_failing(recovery):
-            text = f"met {_when(frame, recovery.start or 0.0)}, but failing again as the run ended"
-            return unknown(f"{text}: {samples[-1].finding.reason}", advice.LONGER_RUN)
-        text = f"met {_when(frame, recovery.start or 0.0)}, but failed briefly several times"
-        return unknown(f"{text}, and was not seen to stop doing so", advice.LONGER_DEADLINE)
+            text = f"met {when(frame, recovery.start or 0.0)}, but failing again as the run ended"
+            return Wording(f"{text}: {samples[-1].finding.reason}", advice.LONGER_RUN)
+        text = f"met {when(frame, recovery.start or 0.0)}, but failed briefly several times"
+        return Wording(f"{text}, and was not seen to stop doing so", advice.LONGER_DEADLINE)
     if frame.cut_short:
         last_seen = f"; last seen: {samples[-1].finding.reason}" if samples else ""
-        return window.incomplete()._replace(reason=window.incomplete().reason + last_seen)
+        return cut_short(window, last_seen)
     if recovery.start is not None:
-        return unknown(
+        return Wording(
             "the window closed before the recovery had lasted", f"{advice.LONGER_DEADLINE} or 'hold'"
         )
     if not gaps and (evaluation.late_recovery.start or inf) < frame.deadline + frame.sample_s:
-        return unknown(_BETWEEN_POLLS, POLL_MORE)
+        return Wording(_BETWEEN_POLLS, POLL_MORE)
     if gaps:  # a node that was unknown only at first is not the cause
         gap = rules.gap_in(samples[::-1], (gaps.overlapping(frame.opens, frame.deadline) or gaps)[-1])
-        return unknown(gap.reason, gap.remedy)
+        return Wording(gap.reason, gap.remedy)
     if samples and samples[-1].finding.early:
-        return rules.nothing_examined(samples)
-    undecided = [one for one in samples if one.is_gap] or [one for one in samples if one.finding.neutral]
-    if samples and not undecided:
-        return unknown(_BETWEEN_POLLS, POLL_MORE)
-    return rules.nothing_examined(undecided)
+        return nothing_examined(samples)
+    unknown = [one for one in samples if one.is_gap] or [one for one in samples if one.finding.neutral]
+    if samples and not unknown:
+        return Wording(_BETWEEN_POLLS, POLL_MORE)
+    return nothing_examined(unknown)
 
 
 def late_recovery(window: Window) -> float | None:
@@ -211,16 +169,15 @@ def late_recovery(window: Window) -> float | None:
     return None
 
 
-def _violated(text: str, failure: SampleResult) -> Resolution:
+def _violated(text: str, failure: SampleResult) -> Wording:
     """Return a violation at a sample. A finding about the whole run keeps its own reason, and has no time."""
     finding = failure.finding
     reason, failed_at = (finding.reason, None) if finding.overall else (text, failure.t)
-    return Resolution(
-        Answer.VIOLATED, reason, distance=finding.distance, unit=finding.unit, failed_at=failed_at
-    )
+    return Wording(reason, distance=finding.distance, unit=finding.unit, failed_at=failed_at)
 
 
-def _when(frame: Frame, t: float) -> str:
+def when(frame: Frame, t: float) -> str:
+    """Give a time relative to the end of the fault."""
     return f"{abs(t - frame.opens):.1f} s {'before' if t < frame.opens - 0.05 else 'after'} {_origin(frame)}"
 
 

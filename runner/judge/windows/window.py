@@ -39,11 +39,10 @@ from runner.judge.signals.expressions import (
 )
 from runner.judge.signals.node_results import NodeResults
 from runner.judge.signals.sample_results import EPSILON, Resolution, SampleResult, unknown
-from runner.judge.signals.signal import Signal
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.frame import Frame as Frame
 from runner.judge.windows.hidden_recoveries import HiddenRecoveries
-from runner.judge.windows.paused_leaks import PausedLeaks
+from runner.judge.windows.leaks import LeakSignal
 from runner.predicates.predicate import Answer, Finding
 from runner.records.progress_limit import ProgressLimit
 from runner.scenario.model import Expectation, Named, That
@@ -70,7 +69,7 @@ class Track:
     later: list[SampleResult] = field(default_factory=list)
     """The results after the window closed, which show how an undecided or late recovery went on."""
     counterexample: SampleResult | None = None
-    """The first safety failure of a condition that can otherwise recover. Nothing excuses it."""
+    """The first safety failure of a sampled condition. Only a forced stop excuses it."""
     refuted_by: set[str] = field(default_factory=set)
     """The nodes that had such a failure."""
     steady_failures: float = 0.0
@@ -80,7 +79,6 @@ class Track:
     exempted_failure: str = ""
     """The first failure that did not count because its node was stopping."""
     hidden: HiddenRecoveries = field(default_factory=HiddenRecoveries)
-    leaks: PausedLeaks = field(default_factory=PausedLeaks)
 
     @property
     def awaits_witness(self) -> bool:
@@ -120,12 +118,6 @@ class Track:
         """Return whether a cumulative condition needs this sample: for ``where``, or to date a failure."""
         return self.has_where or (self.first_violated is None and not is_clean(self.that, view))
 
-    def finding_at(self, view: View) -> Finding:
-        """Evaluate the condition on the next sample, without recording the result."""
-        finding = evaluate(self.that, view)
-        is_recovery = view.phase == "after" and not view.is_failover
-        return (self.source or self).leaks.carry(finding, view) if is_recovery else finding
-
     def evaluate(self, view: View) -> Finding:
         """Evaluate the condition on a sample, record the result and return it."""
         source, latest = self.source, self.sample_results[-1:]
@@ -134,7 +126,7 @@ class Track:
         if source and source.last and source.sample_results[-1].t == view.now.t:
             self.last = source.last
         else:
-            self.last = self.finding_at(view if self.since is None else replace(view, since=self.since))
+            self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
         self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.sample_results, view.now.t, self.last)
@@ -207,7 +199,7 @@ class Window:
         self.forced_stops = [row for row in frame.excuses if row.scope == "damage"]
         self._fed_at = -inf
         recovering = self.tracks() if self.phase == "after" else ()
-        self._signals = {track: Signal(frame.sample_s, frame.least_hold_s) for track in recovering}
+        self._signals = {track: LeakSignal(frame.sample_s, frame.least_hold_s) for track in recovering}
         self._evaluations: dict[Track, Evaluation] = {}
 
     def _track(self, expression: That) -> Track:
@@ -228,7 +220,7 @@ class Window:
         """Return the evaluation of a recovery up to the latest sample, without any doubt."""
         if track not in self._evaluations:
             missing = self.expectation.missing
-            self._evaluations[track] = Evaluation(self._signals[track], self.frame, self.due(track), missing)
+            self._evaluations[track] = self._signals[track].evaluation(self.frame, self.due(track), missing)
         return self._evaluations[track]
 
     def is_over(self, t: float) -> bool:
@@ -275,7 +267,7 @@ class Window:
             return True
         joint = self.so_far(self.joint_track)
         is_late = joint.recovery.start is None
-        if is_late and any(self.so_far(track).awaits_end_of_leak(t) for track in self._sampled):
+        if is_late and any(self.so_far(track).follows_late_failure(t) for track in self._sampled):
             return True
         is_missed = is_late and not joint.late_recovery.has_lasted
         return t < self.frame.excused_from and (is_missed or joint.awaits_recurrence(joint.recovery))
@@ -300,7 +292,7 @@ class Window:
         elif self._follows(t):
             # Forbidden events no longer count.
             findings = [
-                track.last if track.is_irreversible and track.last else track.finding_at(view)
+                track.last if track.is_irreversible and track.last else evaluate(track.that, view)
                 for track in self._sampled
             ]
             for track, finding in self._feed_signals(t, findings, conjunction(applicable(findings))).items():
@@ -388,11 +380,6 @@ class Window:
         for track in tracks:
             if self.last_snapshot is not None or track.first_violated is not None:
                 self._record_nodes(view.now.t, track.evaluate(view))
-
-    def deadline_of(self, track: Track, node: str) -> float:
-        """Return a node's deadline for a condition, which a pause postpones for a leak."""
-        tracks = self.member_tracks if track is self.joint_track else [track]
-        return max(self.frame.deadline, *(one.leaks.deadlines.get(node, -inf) for one in tracks))
 
     def check_run_end(self, view: View) -> None:
         """Check that the safety claims have seen each node since the last fault."""

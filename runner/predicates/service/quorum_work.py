@@ -140,14 +140,14 @@ class NewValues:
 
     def error_s(self, period: QuorumPeriod, since: float) -> float:
         """Return by how much of the time ``since`` the last work the fact may not have stood still."""
-        first_seen = self.last(period, since - self.delay_s, self._view.now.t) or since
+        first_seen = self._first_seen(period, since, self._view.now.t)
         unsure_s = time_alignment.pause_error_s(self._view, self._fact, period.healthy, first_seen)
         return first_seen - since + unsure_s
 
     def doubt(self, period: QuorumPeriod, start: float, end: float, within_s: float) -> Gap | None:
         """Return why an interval without a new value proves no halt, if it does not."""
         view, series = self._view, self._view.memory.series(self._fact)
-        base = max(self.last(period, start - self.delay_s, end) or start, end - within_s - self.delay_s)
+        base = max(self._first_seen(period, start, end), end - within_s - self.delay_s)
         rises = {node: rise(series[node], end, base) for node in period.healthy if node in series}
         if None in rises.values() or not any(r and r.measured_s >= within_s for r in rises.values()):
             unobserved = [
@@ -159,6 +159,9 @@ class NewValues:
             text = f"that quorum needs {names(sorted(advancing))}, which had not caught up"
             return Gap(text, "raise 'within', or leave more time between the faults")
         return None
+
+    def _first_seen(self, period: QuorumPeriod, start: float, end: float) -> float:
+        return self.last(period, start - self.delay_s, end) or start
 
     def _was_seen_catching_up(self, node: str, start: float, end: float) -> bool:
         memory = self._view.memory

@@ -69,9 +69,13 @@ def spells(requests: Iterable[Request], limit_ms: float) -> list[list[Request]]:
     return [list(run) for is_slow, run in groupby(requests, lambda one: one.ms > limit_ms) if is_slow]
 
 
+def _trailing_spell(requests: Sequence[Request], limit_ms: float) -> list[Request]:
+    return list(takewhile(lambda one: one.ms > limit_ms, reversed(requests)))[::-1]
+
+
 def with_whole_first_spell(requests: list[Request], earlier: list[Request], limit_ms: float) -> list[Request]:
     """Complete a spell that began among the ``earlier`` requests. One that fills them may be the start-up."""
-    head = list(takewhile(lambda one: one.ms > limit_ms, reversed(earlier)))[::-1]
+    head = _trailing_spell(earlier, limit_ms)
     is_cut = requests and requests[0].ms > limit_ms and len(head) < len(earlier)
     return head + requests if is_cut else requests
 
@@ -86,7 +90,7 @@ def hidden_slowdown(requests: Sequence[Request], limit_ms: float, usually_slow: 
 
     ``usually_slow`` is the fraction of the requests that were as slow before the faults.
     """
-    spell = list(takewhile(lambda one: one.ms > limit_ms, reversed(requests)))[::-1]
+    spell = _trailing_spell(requests, limit_ms)
     is_general = 2 * len({one.node for one in spell}) > len({one.node for one in requests})
     is_long = len(spell) >= MIN_SPELL and length_s(spell) > RESOLUTION_S + 1e-6
     return spell if is_general and is_long and usually_slow ** len(spell) < BY_CHANCE else []

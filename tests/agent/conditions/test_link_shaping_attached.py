@@ -253,10 +253,6 @@ def trees(network: ExternalNetwork) -> Iterator[Trees]:
     instance.close()
 
 
-def rate_of(seen: Arrivals, size: int) -> float:
-    return seen.rate_bit_s(size + 42)
-
-
 def test_each_link_of_a_sender_has_its_own_rate_limit(network: ExternalNetwork, trees: Trees) -> None:
     before = network.snapshot()
     both = {"blocks": [["n1"], ["n2", "n3"]], "shaped": [[0, 1, {"rate_bit_s": 1e6}]]}
@@ -276,12 +272,12 @@ def test_each_link_of_a_sender_has_its_own_rate_limit(network: ExternalNetwork, 
         stop.set()
         thread.join()
         other.close()
-    assert rate_of(seen, 958) == pytest.approx(1e6, rel=0.15)
+    assert seen.rate_bit_s(958 + 42) == pytest.approx(1e6, rel=0.15)
     assert seen.delays[-1] < 0.4
-    assert rate_of(send(network, "n2", "n1", 200, size=958, every_s=0.002), 958) > 2e6
+    assert send(network, "n2", "n1", 200, size=958, every_s=0.002).rate_bit_s(958 + 42) > 2e6
     assert trees.hold({"blocks": [["n1"], ["n2"]], "shaped": [[0, 1, {"rate_bit_s": 2e6}]]}) == []
     seen = send(network, "n1", "n2", 400, size=958, every_s=0.0025)
-    assert rate_of(seen, 958) == pytest.approx(2e6, rel=0.15)
+    assert seen.rate_bit_s(958 + 42) == pytest.approx(2e6, rel=0.15)
     assert trees.hold(None) == []
     trees.turn(0.6)
     assert differences(before, network.snapshot()) == []
@@ -373,6 +369,6 @@ def test_packets_pass_unshaped_after_the_lease_expires(network: ExternalNetwork,
     limited = send(network, "n1", "n2", 20, size=958, every_s=0.001)
     assert (len(limited.arrived) - 1) * 8000 / limited.within_s < 4e5  # too few arrive for a median
     time.sleep(1.0)
-    assert rate_of(send(network, "n1", "n2", 50, size=958, every_s=0.001), 958) > 2e6
+    assert send(network, "n1", "n2", 50, size=958, every_s=0.001).rate_bit_s(958 + 42) > 2e6
     trees.shape.renew(5, time.monotonic())
     assert "in time" in trees.shape.find_drift(time.monotonic())["n1"]

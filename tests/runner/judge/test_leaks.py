@@ -119,15 +119,19 @@ def test_a_paused_node_that_complies_after_the_deadline_has_not_recovered_by_it(
 
 
 @pytest.mark.parametrize("conditions", [BOUNDS[:1], [BOUNDS[0], "threads < 20"]])
-@pytest.mark.parametrize(("until", "resumed"), [(17, 16), (19.8, 16), (20.2, 20), (28, 25)])
-def test_a_pause_postpones_the_deadline_of_a_leak_but_not_its_clock(until, resumed, conditions):
+@pytest.mark.parametrize(("until", "resumed"), [(19.8, 16), (20.2, 20), (28, 25)])
+def test_a_pause_across_the_deadline_leaves_a_leak_undecided(until, resumed, conditions):
     found = result(paused(until, resumed), *conditions)
-    assert found.verdict == found.nodes["n1"].verdict == "held"
-    assert found.recovery_s == found.nodes["n1"].recovery_s == pytest.approx(until - 10, abs=0.5)
+    assert found.verdict == "unknown"
+    assert found.remedy
+
+
+def test_a_paused_node_may_release_an_amount_by_the_deadline():
+    assert result(paused(17, 16), BOUNDS[0]).recovery_s == pytest.approx(7, abs=0.5)
 
 
 @pytest.mark.parametrize(("until", "resumed"), [(21.8, 16), (25.8, 20)])
-def test_a_leak_that_outlasts_its_postponed_deadline_does_not_hold(until, resumed):
+def test_a_leak_that_outlasts_a_pause_and_its_deadline_does_not_hold(until, resumed):
     assert result(paused(until, resumed), BOUNDS[0]).verdict != "held"
 
 

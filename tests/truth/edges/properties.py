@@ -100,7 +100,8 @@ def _wrong_verdict(run: Run, result: ExpectationVerdict) -> str | None:
     if result.verdict != "unknown":
         return {(False, "held"): FALSE_HELD, (True, "violated"): FALSE_VIOLATED}.get((truth, result.verdict))
     is_plain = not script.is_disturbed and (script.is_healthy or (truth is False and script.topic in SAFETY))
-    is_plain |= truth is False and script.topic == "leak"
+    is_hidden = result.phase == "after" and script.later and script.later[1:3] == ("pause", script.node)
+    is_plain |= truth is False and script.topic == "leak" and not is_hidden
     return INDECISIVE if is_plain and _is_decidable(script) else None
 
 

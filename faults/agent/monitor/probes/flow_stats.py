@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import struct
 import zlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -47,7 +47,7 @@ class Flow:
             self.delays.append((now, now - sent))
             self.corrupted += data != packet(head, len(data))
 
-    def statistics(self, stalls: Iterable[tuple[float, float]]) -> dict[str, Any]:
+    def statistics(self, stalls: Sequence[tuple[float, float]]) -> dict[str, Any]:
         """Return the statistics for the reply, ignoring arrival times read during ``stalls`` (from, to)."""
 
         def is_timely(read_at: float) -> bool:

@@ -6,7 +6,7 @@ never has to start a chain from its genesis.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from typing import Any
@@ -45,6 +45,10 @@ def on_candidate(
         raise Unadaptable("needs a valid timeline with at least one step: run 'seatrial check' on it")
     draft = Draft(base, candidate_of(base), deepcopy(steps), [*expect])
     _require_support(draft, series.name)
+    if draft.is_single_node:
+        draft.steps = [step for step in draft.steps if _ON_LINKS.isdisjoint(step)]
+        if not draft.steps:
+            raise Unsupported(SINGLE_NODE)
     has_upgrade = UPGRADE in draft.steps[0]
     for name in adapt:
         ADAPTATIONS[name](draft)
@@ -52,7 +56,7 @@ def on_candidate(
         _install(draft, has_upgrade=has_upgrade)
     if not draft.network.has_quorum:  # otherwise no quorum would owe any service during a fault
         draft.sets["network.quorum"] = ASSUMED_QUORUM
-    _widen_waivers(draft)
+    _widen_waivers(draft, {step.get("name") for step in steps})
     sets = {**draft.sets, "timeline": draft.steps, **({"expect": draft.expect} if draft.expect else {})}
     has_previous = draft.candidate.versions and not draft.candidate.at_halt
     on_previous = [_on_previous(step, replaces=draft.network.replaces_nodes) for step in draft.steps]
@@ -85,10 +89,6 @@ def _require_support(draft: Draft, name: str) -> None:
             raise Unsupported(protocol.skip[name])
     if UPGRADE in draft.steps[0] and not draft.candidate.versions:
         raise Unsupported("no running group declares 'versions'")
-    if draft.is_single_node:
-        draft.steps = [step for step in draft.steps if _ON_LINKS.isdisjoint(step)]
-        if not draft.steps:
-            raise Unsupported(SINGLE_NODE)
 
 
 def _install(draft: Draft, *, has_upgrade: bool) -> None:
@@ -99,9 +99,10 @@ def _install(draft: Draft, *, has_upgrade: bool) -> None:
     if draft.candidate.at_halt:
         start = roll = {}
     name = first.get("name", UPGRADE) if has_upgrade else UPGRADE
+    later_start = {} if roll or draft.candidate.at_halt else {"at": name}
     upgrades = [
         {**draft.upgrade(targets, version), **roll, "name": f"{name}-{version}" if number else name}
-        | ({"at": name} if number and not (roll or draft.candidate.at_halt) else {} if number else start)
+        | (later_start if number else start)
         for number, (version, targets) in enumerate(_targets(draft).items())
     ]
     for step in draft.steps:
@@ -138,7 +139,7 @@ def _repeats_at_candidate(draft: Draft) -> Iterator[RawStep]:
                 yield {kind: fields | targets, "name": name} | ({"for": step["for"]} if "for" in step else {})
 
 
-def _widen_waivers(draft: Draft) -> None:
+def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
     """Extend the network's waivers for a step to the steps that the gate has derived from it.
 
     A check of the whole run cannot tell steps apart, so its waiver then covers them all.
@@ -151,10 +152,17 @@ def _widen_waivers(draft: Draft) -> None:
         own = as_list(waiver["steps"])
         if waiver["check"] in WHOLE_RUN and {*names, *kinds}.intersection(own):
             waiver["steps"] = kinds
-        elif derived := [name for name in names if name.startswith(tuple(f"{one}-" for one in own))]:
+        elif derived := [name for name in names if name not in own and _origin(name, written) in own]:
             waiver["steps"] = [*own, *derived]
     if waivers != declared:
         draft.sets["network.waive"] = waivers
+
+
+def _origin(name: str, written: Collection[str]) -> str:
+    """Return the scenario's step to whose name the gate has added suffixes."""
+    while "-" in name and name not in written:
+        name = name.rpartition("-")[0]
+    return name
 
 
 def _on_previous(step: RawStep, *, replaces: bool) -> RawStep:

@@ -56,7 +56,8 @@ def _choose(draft: Draft) -> dict[str, Group]:
 
 def _obstacle(draft: Draft, node: str, group: Group) -> str:
     stakes = {one.participant or one.name: exact(one.stake) for one in draft.voters}
-    if stakes.get(node, 0) > threshold(draft.network.quorum) * sum(stakes.values()):
+    own = sum(exact(one.stake) for one in draft.voters if one.name == node)
+    if own > threshold(draft.network.quorum) * sum(stakes.values()):
         return f"{node} is a quorum by itself, and would start a new chain"
     if group.participants and not facts_of(queries_of(draft.network, group)) & {"height", "head"}:
         return "these clients report no chain"

@@ -1,0 +1,117 @@
+"""The observations for which a run continues beyond its plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from math import inf
+
+from runner.judge.judge import view_of
+from runner.judge.live.recoveries import Recoveries
+from runner.judge.live.run_so_far import RunSoFar
+from runner.judge.observed.snapshot import Snapshot
+from runner.judge.observed.visibility import exceeds_resolution
+from runner.judge.signals.expressions import (
+    progress_due,
+    unchecked,
+)
+from runner.scenario.model import Expectation
+
+
+def awaits_progress(run: RunSoFar, recoveries: Recoveries) -> bool:
+    """Return whether the run must continue to see if the chain keeps growing.
+
+    There are two reasons:
+
+    - A recovery is undecided, because it needs more blocks or may be failing again.
+    - A node has made no progress since the last fault, although an ``always`` expectation requires it by
+      a deadline. The run must outlast that deadline by the resolution, so that a halt can be proved.
+    """
+    snapshot = run.history.snapshot
+    if snapshot is None:
+        return False
+    if recoveries.any_is_undecided(snapshot.t):
+        return True
+    return any(
+        not exceeds_resolution(snapshot.t - deadline, run.history.memory.sample_s)
+        for deadline in _halt_deadlines(run, snapshot)
+    )
+
+
+def _halt_deadlines(run: RunSoFar, now: Snapshot) -> Iterator[float]:
+    """Yield when a lack of progress since the last fault would violate a window that has no end."""
+    for expectation in run.scenario.expect:
+        phase = expectation.phase
+        is_endless = phase == "during" and any(one.end is None for one in run.occurrences(expectation))
+        if phase != "always" and not is_endless:
+            continue
+        view = view_of(run.history, now, phase=phase, since=0.0, begun=0.0, units=run.units)
+        tolerate_s = expectation.tolerate.seconds(run.units) if expectation.tolerate else 0.0
+        yield from progress_due(expectation.that, view, tolerate_s).values()
+
+
+def awaits_observation(run: RunSoFar, expectations: Iterable[Expectation]) -> bool:
+    """Return whether the run must continue, because a safety claim has not seen a node since a fault."""
+    history, zero = run.history, run.history.zero
+    if history.snapshot is None or zero is None:
+        return False
+    for expectation in expectations:
+        windows = [("", zero, zero, inf)] if expectation.phase == "always" else []
+        if expectation.phase == "after":
+            windows = [
+                (name, opens, began, run.times(expectation, began, opens).closes or inf)
+                for name, opens, began in run.opened_windows(expectation)
+            ]
+        elif expectation.phase == "during":
+            windows = [(o.name, o.start, o.start, o.end or inf) for o in run.occurrences(expectation)]
+        for name, since, begun, until in windows:
+            view = view_of(
+                history,
+                history.snapshot,
+                phase=expectation.phase,
+                since=since,
+                begun=begun,
+                units=run.units,
+                until=until,
+                occurrence=name,
+            )
+            if (finding := unchecked(expectation.that, view)) and finding.early:
+                return True
+    return False
+
+
+def awaits_start(run: RunSoFar) -> bool:
+    """Return whether the run must continue to see if a restarted node comes back.
+
+    A restarted node has a start-up grace period, in which it need not respond. A run that ended then
+    could not tell a slow start from a failed one.
+
+    With an ``always`` expectation, the run waits for every such node. With ``during`` expectations only,
+    it waits just for a node whose grace period ``ready.within`` has extended.
+    """
+    snapshot, memory = run.history.snapshot, run.history.memory
+    phases = {expectation.phase for expectation in run.scenario.expect}
+    if snapshot is None:
+        return False
+    if "always" in phases:
+        nodes_ever_down = memory.down
+        return any(_is_start_undecided(run, name, snapshot) for name in nodes_ever_down)
+    return "during" in phases and bool(memory.states.slow_starts(snapshot.t))
+
+
+def _is_start_undecided(run: RunSoFar, name: str, snapshot: Snapshot) -> bool:
+    """Return whether it is too early to tell if a node that was down has come back.
+
+    That is so while the node is starting or in its start-up grace. If it is still unresponsive or not
+    ready after that, it remains so for one more resolution.
+    """
+    node = snapshot.nodes.get(name)
+    if node is None:
+        return False
+    if node.status == "starting" or node.grace != "none":
+        return True
+    if node.answers and node.unready is None:
+        return False
+    memory = run.history.memory
+    downtimes = memory.down[name]
+    _, resumed_at = downtimes[-1] if downtimes else (None, None)
+    return resumed_at is not None and not exceeds_resolution(snapshot.t - resumed_at, memory.sample_s)

@@ -1,0 +1,214 @@
+"""Whether a network is healthy, and known well enough, for its first fault."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+from math import inf
+
+from runner.judge.decision.observations import no_response
+from runner.judge.findings.share import grouped
+from runner.judge.judge import view_of
+from runner.judge.live.live_recovery import NOTHING_SEEN, SLACK_S
+from runner.judge.live.run_so_far import RunSoFar
+from runner.judge.observed.snapshot import Snapshot
+from runner.judge.signals.expressions import (
+    facts_needing_interval,
+)
+from runner.judge.standard.derivation import Derivation, last_rise
+from runner.predicates.predicate import Answer, Finding
+from runner.scenario.checks.standard_checks import STEADY, bind
+from runner.scenario.checks.windows import BEFORE_WITHIN_S, within_and_hold
+from runner.scenario.model import Expectation
+
+
+@dataclass(frozen=True)
+class SteadyStatus:
+    """The status of the steady state: reached, failed or pending, with the reason.
+
+    ``learnt`` holds the learned values for the ``steady`` event.
+    """
+
+    reached: bool
+    failed: bool = False
+    reason: str = ""
+    learnt: Mapping[str, float] = field(default_factory=dict)
+
+
+@dataclass
+class _Streak:
+    """Tracker of the time since which a condition has held continuously."""
+
+    since: float | None = None
+    last: Finding = NOTHING_SEEN
+    broken_at: float = -inf
+    unmet: Finding = NOTHING_SEEN
+
+    def feed(self, t: float, finding: Finding) -> None:
+        """Record a result. Anything but held ends the streak."""
+        self.last = finding
+        if finding.answer is not Answer.HELD:
+            self.since, self.broken_at, self.unmet = None, t, finding
+        elif self.since is None:
+            self.since = t
+
+
+class SteadyState:
+    """Follows the samples before the timeline begins."""
+
+    def __init__(self, run: RunSoFar, *, derives: bool) -> None:
+        self._run = run
+        self._derivation = Derivation(run.scenario) if derives and run.scenario.standard else None
+        self.streaks: defaultdict[str, _Streak] = defaultdict(_Streak)
+
+    def feed(self, snapshot: Snapshot) -> None:
+        """Adapt the standard checks to a sample, and evaluate the ``before`` expectations on it."""
+        self._derive(snapshot)
+        self._evaluate_before(snapshot)
+
+    def learnt(self) -> dict[str, float]:
+        """Return the learned hold time and, if known, the block interval, in seconds.
+
+        The hold time is the default for how long a condition must stay met to count as recovered.
+        """
+        learned = {"hold_s": round(self._run.history.hold_s(), 3)}
+        interval = self._run.history.interval_s()
+        return learned if interval is None else {**learned, "interval_s": round(interval, 3)}
+
+    @property
+    def all_respond(self) -> bool:
+        """Whether every node that should be running responds."""
+        return self._run.history.snapshot is not None and self._all_respond().reached
+
+    def status(self, now: float) -> SteadyStatus:
+        """Check whether all ``before`` expectations have held long enough at ``now`` (run clock)."""
+        if self._run.history.snapshot is None:
+            return SteadyStatus(False, reason="nothing was observed yet")
+        expectations = [
+            expectation for expectation in self._run.scenario.expect if expectation.phase == "before"
+        ]
+        if not expectations:
+            return self._steady_by_responses(now)
+        pending_reasons = []
+        for expectation in expectations:
+            status = self._streak_status(expectation, self._run.history.snapshot.t, now)
+            if status.failed:
+                return status
+            if not status.reached:
+                pending_reasons.append(status.reason)
+        if pending_reasons:
+            return SteadyStatus(False, reason="; ".join(dict.fromkeys(pending_reasons)))
+        # All have held. Allow up to the longest ``within`` for learning the block interval.
+        limits = (within_and_hold(expectation, self._run.units) for expectation in expectations)
+        allowance_s = max(within for within, _ in limits)
+        still_learning = self._await_intervals(now, allowance_s)
+        if still_learning is not None:
+            return still_learning
+        return SteadyStatus(reached=True, learnt=self.learnt())
+
+    def _streak_status(self, expectation: Expectation, sampled_at: float, now: float) -> SteadyStatus:
+        """Check whether one ``before`` expectation has held long enough, as of the sample at ``sampled_at``.
+
+        It must hold without interruption for its ``hold`` time. It fails if that streak has not begun
+        ``within`` its time limit, which counts from the first sample.
+        """
+        streak = self.streaks[expectation.name]
+        within_s, hold_s = within_and_hold(expectation, self._run.units, self._run.history.hold_s())
+        # The verdict examines the whole hold, so the slack must not admit the sample before the streak.
+        is_clear = sampled_at - streak.broken_at > hold_s + SLACK_S / 10
+        if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S and is_clear:
+            return SteadyStatus(reached=True)
+        deadline = (self._run.history.first_sample or now) + within_s
+        if now > deadline and (streak.since is None or streak.since > deadline):
+            reason = f"{expectation.name}: not met within {within_s:g} s: {streak.unmet.reason}"
+            if expectation.standard:
+                reason = (
+                    f"the standard checks were not met within {within_s:g} s: {streak.unmet.reason}; if that "
+                    "is normal for this network, raise 'recovery', or add the check to 'waive'"
+                )
+            return SteadyStatus(reached=False, failed=True, reason=reason)
+        if streak.since is None:
+            return SteadyStatus(reached=False, reason=streak.last.reason)
+        reason = f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"
+        return SteadyStatus(reached=False, reason=reason)
+
+    def _steady_by_responses(self, now: float) -> SteadyStatus:
+        """Check the steady state of a scenario without ``before`` expectations: all nodes must respond."""
+        status = self._all_respond()
+        if status.reached:
+            # The steady state may still have to wait until the block interval has been learned.
+            still_learning = self._await_intervals(now, allowance_s=BEFORE_WITHIN_S)
+            return status if still_learning is None else still_learning
+        deadline = (self._run.history.first_sample or now) + BEFORE_WITHIN_S
+        if now > deadline:
+            return replace(
+                status, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {status.reason}"
+            )
+        return status
+
+    def _await_intervals(self, now: float, allowance_s: float) -> SteadyStatus | None:
+        """Delay the steady state until Seatrial has learned how often the chain normally grows.
+
+        Without that interval, a slow chain cannot be told from a halted one. Return a "not reached" status
+        while an interval is unknown. Return None once all are known, or ``allowance_s`` after the first
+        sample.
+        """
+        since = self._run.history.first_sample or now
+        if self._derivation and self._run.history.snapshot:  # a chain that grows is worth waiting for
+            since = max(since, last_rise(self._run.timeline_view(self._run.history.snapshot)))
+        if now > since + allowance_s or now > (self._run.history.first_sample or now) + 10 * allowance_s:
+            return None
+        memory = self._run.history.memory
+        # Each layer has its own intervals. A network without layers has a single history.
+        histories = memory.by_layer.values() or (memory,)
+        unlearned = []
+        for fact in facts_needing_interval(self._run.scenario):
+            for history in histories:
+                estimators = history.interval_estimators
+                if fact in estimators and not estimators[fact].is_established(now):
+                    unlearned.append(fact)
+        if not unlearned:
+            return None
+        return SteadyStatus(
+            False, reason=f"learning how often {unlearned[0]} rises (declare 'interval' to skip)"
+        )
+
+    def _all_respond(self) -> SteadyStatus:
+        """Return a status that is reached unless a node that is not down failed to respond."""
+        snapshot = self._run.history.snapshot
+        assert snapshot is not None
+        reasons = {}
+        for node in snapshot.unresponsive:
+            if node.answers is False and node.status != "down":
+                _, reason = no_response(node)
+                reasons[node.name] = reason
+        if reasons:
+            return SteadyStatus(False, reason=grouped(reasons))
+        return SteadyStatus(True, learnt=self.learnt())
+
+    def _derive(self, snapshot: Snapshot) -> None:
+        if self._derivation is None:
+            return
+        first_sample_at = self._run.history.first_sample or snapshot.t
+        view = view_of(
+            self._run.history,
+            snapshot,
+            phase="before",
+            since=first_sample_at,
+            begun=first_sample_at,
+            units=self._run.units,
+        )
+        derived = self._derivation.update(view, all_respond=self.all_respond)
+        if derived != self._run.scenario.derived:
+            if replace(derived, pause_s=0.0) != replace(self._run.scenario.derived, pause_s=0.0):
+                self.streaks[STEADY] = _Streak(unmet=self.streaks[STEADY].unmet)
+            self._run.scenario = bind(self._run.scenario, derived)
+
+    def _evaluate_before(self, snapshot: Snapshot) -> None:
+        for expectation in self._run.scenario.expect:
+            if expectation.phase == "before":
+                # No fault has begun, so the window's opening serves as the fault's start.
+                first_sample_at = self._run.history.first_sample or snapshot.t
+                finding = self._run.evaluate(expectation.that, "before", first_sample_at, first_sample_at)
+                self.streaks[expectation.name].feed(snapshot.t, finding)
