@@ -34,6 +34,7 @@ MOMENT = (
     rf"(?: [+-] {DURATION})?)"
 )
 _ANY_AMOUNT = r"any [1-9][0-9]{0,5}%?"
+_ANY_F = "any f"
 AMOUNT = rf"(?:\d+|{NUMBER}%|minority|majority|f|f\+1|rest)"
 BOUND = r"[a-z][a-z0-9_]*(?: *(?:>=|<=|==|!=|>|<) *[^\s<>=!].*)?"
 
@@ -112,7 +113,7 @@ class Amount:
 
 
 class AnyAmount(Amount):
-    """A count or percentage that rounds up, may cover all nodes, and ignores overlapping steps."""
+    """An amount that rounds up, may cover all nodes, and ignores overlapping steps."""
 
     def __str__(self) -> str:
         return f"any {super().__str__()}"
@@ -236,6 +237,8 @@ def parse_moment(value: Any) -> Moment:
 
 
 def _parse_pick(value: Any) -> Amount:
+    if value == _ANY_F:
+        return AnyAmount("f")
     if not (isinstance(value, str) and re.fullmatch(_ANY_AMOUNT, value)):
         return parse_amount(value)
     text = value.removeprefix("any ")
@@ -426,7 +429,10 @@ MomentField = Annotated[Moment, FieldParser(parse_moment, _string_schema(MOMENT,
 _AMOUNT_SCHEMAS = [{"type": "integer", "minimum": 0}, _string_schema(AMOUNT, "30%")]
 AmountField = Annotated[Amount, FieldParser(parse_amount, {"anyOf": _AMOUNT_SCHEMAS})]
 PickField = Annotated[
-    Amount, FieldParser(_parse_pick, {"anyOf": [*_AMOUNT_SCHEMAS, _string_schema(_ANY_AMOUNT, "any 30%")]})
+    Amount,
+    FieldParser(
+        _parse_pick, {"anyOf": [*_AMOUNT_SCHEMAS, _string_schema(_ANY_AMOUNT, "any 30%"), {"const": _ANY_F}]}
+    ),
 ]
 BoundField = Annotated[
     Bound,
@@ -569,7 +575,8 @@ class Targets(Values):
     """Number of matching nodes to choose at random, determined by the seed. If the network declares
     ``participants``, it counts participants and takes all their matching clients. With ``any``, as in
     ``any 2`` or ``any 30%``, it rounds up, takes all nodes if there are no more, and does not avoid the
-    targets of overlapping steps. Default: all.
+    targets of overlapping steps. ``any f`` takes as much stake as the whole network can lose, and at least
+    one node. Default: all.
     """
     by: CriterionField | None = None
     """With ``stake``, measures percentages and keywords such as ``minority`` by stake, not by node count.

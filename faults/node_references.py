@@ -47,6 +47,12 @@ def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]
     return result
 
 
+def referenced_node(fact: str, value: str, facts: Facts, addresses: Mapping[str, str]) -> str | None:
+    """Return the node that one value of a fact names, if any."""
+    by_identifier = _nodes_by_identifier(fact, facts, addresses)
+    return by_identifier.get(_normalize(value)) or _node_by_address(value, addresses)
+
+
 def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) -> dict[str, str]:
     """Map node names, and the IDs, names and addresses that nodes report, to the node; keys are lower case.
 

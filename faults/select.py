@@ -107,7 +107,12 @@ def _pick(
     pool.rng.shuffle(busy_but_named)
     candidates = free + busy_but_named
 
-    if selector.by == "stake" and selector.pick.kind != "count":
+    if isinstance(selector.pick, AnyAmount) and selector.pick.kind == "f":
+        voting = participants.stake(name for name in pool.members if name not in pool.absent)
+        chosen = by_stake(selector.pick, candidates, voting, pool.quorum) or [
+            min(candidates, key=lambda n: n.stake).name
+        ]
+    elif selector.by == "stake" and selector.pick.kind != "count":
         chosen = by_stake(selector.pick, candidates, math.fsum(n.stake for n in representatives), pool.quorum)
     else:
         chosen = _pick_by_count(selector, candidates, total, pool)

@@ -45,12 +45,13 @@ from runner.engine.stop_signals import Stop
 from runner.engine.stop_wait import awaiting_stops
 from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
+from runner.judge.findings.share import grouped
 from runner.judge.live.live_judge import LiveJudge
 from runner.networks.agents.link import LinkError
 from runner.networks.deploy.driver import DeployedDriver
 from runner.networks.drivers import driver_of, lease_of
 from runner.plan import edits, planner
-from runner.plan.model import Plan, PlannedOccurrence
+from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes, last_fault_end_s
 from runner.records.events.nodes import ProblemEvent
 from runner.records.events.run import (
@@ -480,14 +481,18 @@ class LiveRun:
 
         ``learnt`` holds the values that were measured in the steady state.
         """
-        self.clock.zero = now
         event: SteadyEvent = {"t": now, "zero": now, "learnt": learnt}
         if self._phase:
             event["phase"] = self._phase
         if self._scenario.standard:
             derived = self.watch.scenario.derived
             event["derived"] = asdict(derived)
-            self._adopt(derived)
+            try:
+                self._adopt(derived)
+            except PlanError as error:
+                self.end("abort", f"the steps do not fit what the steady state showed: {error}")
+                return
+        self.clock.zero = now
         emit(self.write, SteadyEvent, **event)
         self._plan = awaiting_stops(self._plan)
         self.scheduler.set_plan(awaiting_stops(self.scheduler.plan))
@@ -497,6 +502,12 @@ class LiveRun:
     def _adopt(self, derived: Derived) -> None:
         """Plan again with the adapted standard checks, on whose deadline the steps may depend."""
         self._scenario = self.watch.scenario
+        if derived.stakes:
+            self._plan = planner.with_stakes(self._plan, derived.stakes)
+            self.scheduler.set_plan(planner.with_stakes(self.scheduler.plan, derived.stakes))
+            self.reachability.watch(self.scheduler.plan)
+            powers = grouped({node: f"{stake:.15g}" for node, stake in derived.stakes.items()})
+            emit(self.write, ProgressEvent, text=f"the quorum follows the reported voting power: {powers}")
         self._plan = planner.again(replace(self._plan, scenario=self._scenario))
         current = self.scheduler.plan
         self.scheduler.set_plan(planner.again(replace(current, scenario=bind(current.scenario, derived))))

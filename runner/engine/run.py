@@ -286,6 +286,7 @@ def _write_results(live: LiveRun, scenario: Scenario, directory: RunDirectory, v
             directory.write_scenario(
                 replace(live.scenario_to_judge, resolved=without_secrets(live.scenario_to_judge.resolved))
             )
+        if live.scenario_to_judge is not scenario or (live.is_up and live.scheduler.plan.declared_nodes):
             directory.write_plan(as_json(live.scheduler.plan))
         directory.write_verdict(verdict)
     except DirectoryError:

@@ -13,6 +13,7 @@ from faults.fields import Targets
 from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
 from runner.engine.genesis import WAIT_S, Genesis
+from runner.engine.open_outages import with_extended_faults
 from runner.engine.planned_halts import HaltWait
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_action_s, late_recovery
 from runner.engine.scheduler import LEAD_S
@@ -111,6 +112,7 @@ class Triggers:
         """
         now = self._clock.timeline()
         new_plan = with_ended_stops(plan, self._watch, self._clock.zero or 0.0, now)
+        new_plan = with_extended_faults(new_plan, self._watch, now)
         for step in plan.scenario.timeline:
             is_open = step.name in new_plan.open_steps
             awaits_halts = step.fault.awaits_halts() and any(

@@ -32,8 +32,7 @@ from runner.judge.signals.expressions import (
     required_facts,
 )
 from runner.judge.signals.sample_results import Resolution
-from runner.judge.standard import standard_results
-from runner.judge.standard.lost_chain import lost_chain
+from runner.judge.standard import shared_recoveries, standard_results
 from runner.judge.standard.standard_frames import StandardFrame, standard_frames
 from runner.judge.standard.switched_off import switched_off
 from runner.judge.standard.unchecked_damage import UncheckedDamage
@@ -169,6 +168,7 @@ def judge(
         only_last=only_recovery,
         unchecked=checks.expectations if looks_for_damage else (),
     )
+    shared_recoveries.link((case.window, case.is_interrupted) for case in cases if case.window.frame.faults)
     results = [_resolve_case(case) for case in cases]
     # Brief failures add up only if the steady state did not have them. That takes another replay.
     if recurring := [window for window, result in results if result.recurs]:
@@ -176,16 +176,16 @@ def judge(
         results = [_resolve_case(case) for case in cases]
     applied = checks if scenario.standard == set(STANDARD) else standard_checks(scenario)
     queries = QueryFailures(islice(journal, event_count) if stages and only is None else (), index)
-    judged = (
-        (_verdict(case, window, result, index, proofs, units), window)
+    judged = shared_recoveries.combined(
+        (_verdict(case, window, result, index, proofs, units), window, case.is_interrupted)
         for case, (window, result) in zip(cases, results, strict=True)
-        if not (case.is_interrupted and result.answer is Answer.UNKNOWN)
         if not case.is_final_stop or result.answer is Answer.VIOLATED
     )
     expectations, lacking = standard_results.merged(
         (with_context(queries.explain(one, window), window, scenario, index) for one, window in judged),
         applied,
         (window for window, _ in results),
+        index,
     )
     expectations = with_epoch_caveat(expectations, index, units.get("epoch"))
 
@@ -198,8 +198,8 @@ def judge(
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
     recorded = (*incidents(index, history), *excused_incidents(containers))
-    if any(one.check == "never_back" for one in (*applied.not_checked, *lacking)):
-        recorded += tuple(islice(lost_chain(scenario, index, history.memory), 1))
+    dropped = tuple(switched_off(scenario, index))
+    lacking += (one for one in dropped if one.check == "serves")
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
         run=str(header.get("run", "")),
@@ -226,7 +226,7 @@ def judge(
         containers=containers,
         stops=tuple(stop_verdicts(index, scenario.network)),
         not_checked=(*standard_results.not_checked(scenario, applied, index, proofs), *lacking),
-        switched_off=tuple(switched_off(scenario, index)),
+        switched_off=dropped,
         waivers=applied.waivers,
         node_count=sum(not node.helper for node in index.nodes),
         duration_s=index.observed_until,

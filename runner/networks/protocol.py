@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING, Annotated, Any, Literal, Self
 
-from pydantic import BeforeValidator, Field, model_validator
+from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
 from faults.fields import DurationField, NamesField, Values, as_list, problem
 from faults.quorum import parse_quorum
@@ -66,6 +67,16 @@ def _quorum(value: Any) -> float:
     return quorum
 
 
+def _expression(text: str) -> str:
+    try:
+        matches_everything = re.search(text, "")
+    except re.error as error:
+        raise problem("fatal", "invalid regular expression: {error}", error=str(error)) from None
+    if matches_everything:
+        raise problem("fatal", "this matches an empty line: quote a part of the fatal message")
+    return text
+
+
 class Protocol(Values):
     """The ``protocol`` section of an observer preset."""
 
@@ -79,5 +90,9 @@ class Protocol(Values):
     """Whether the chain grows without transactions. Default: as the steady state shows."""
     optional: NamesField = ()
     """The facts that some chains do not report."""
+    fatal: Annotated[list[Annotated[str, AfterValidator(_expression)]], BeforeValidator(as_list)] = Field(
+        default_factory=list
+    )
+    """Regular expressions for the log lines after which a node is broken, even if its process lives on."""
     waive: WaiversField = Field(default_factory=list)
     skip: Skips = Field(default_factory=dict)

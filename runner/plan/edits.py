@@ -289,6 +289,7 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
         choices={name: value for name, value in plan.choices.items() if name not in pruned},
         activated={name: value for name, value in plan.activated.items() if _step_name(name) in kept_steps},
         finished={name: value for name, value in plan.finished.items() if name not in pruned},
+        extended={name: value for name, value in plan.extended.items() if name not in pruned},
         stops=plan.stops and {name: value for name, value in plan.stops.items() if name not in pruned},
         batches={name: value for name, value in plan.batches.items() if name not in pruned},
         halted={name: value for name, value in plan.halted.items() if name in kept_steps},

@@ -194,6 +194,10 @@ class Plan:
     """In a run, those whose stops have not ended. Their steps with a fixed time are open until then."""
     postponed_s: Mapping[str, float] = field(default_factory=dict)
     """Step with a fixed time → the delay that keeps it in its place among the other steps."""
+    extended: Mapping[str, float] = field(default_factory=dict)
+    """Occurrence → its later end, because of an outage that was still open."""
+    declared_nodes: tuple[NodeInfo, ...] = ()
+    """The nodes with the file's stakes, if ``nodes`` have those that they reported."""
 
     @cached_property
     def steps(self) -> Mapping[str, Step]:

@@ -26,7 +26,18 @@ from runner.plan.validate import errors, size_limits, warnings
 from runner.scenario.model import Scenario, Spread, Step
 from runner.scenario.validation import RESOLVED, SEED_NAMES
 
-__all__ = ["PlanError", "activate", "activate_batch", "again", "finish", "make", "opens_at", "why_open"]
+__all__ = [
+    "PlanError",
+    "activate",
+    "activate_batch",
+    "again",
+    "extend",
+    "finish",
+    "make",
+    "opens_at",
+    "why_open",
+    "with_stakes",
+]
 
 MAX_REHEARSED_STEPS = 50
 
@@ -101,16 +112,26 @@ def finish(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
     keep their start times.
     """
     _occurrence(plan, occurrence_name)  # raises KeyError for an unknown occurrence
-    # Pin the start of each step that has begun, so that replanning cannot move it. The order is reversed, so
-    # that a step's first occurrence overwrites its later ones.
-    start_by_step = {
-        occurrence.step: occurrence.start_s
-        for occurrence in reversed(plan.occurrences)
-        if occurrence.start_s <= at_s
-    }
     end_times = {**plan.finished, occurrence_name: spans.round_time(at_s)}
-    start_times = {**start_by_step, **plan.activated}
-    return again(replace(plan, finished=end_times, activated=start_times))
+    return again(replace(plan, finished=end_times, activated=_pinned_starts(plan, at_s)))
+
+
+def extend(plan: Plan, occurrence_name: str, until_s: float, now_s: float) -> Plan:
+    """Heal an occurrence later, and move the steps that follow its end. Raises PlanError."""
+    ends = {**plan.extended, occurrence_name: spans.round_time(until_s)}
+    return again(replace(plan, extended=ends, activated=_pinned_starts(plan, now_s)))
+
+
+def _pinned_starts(plan: Plan, now_s: float) -> dict[str, float]:
+    """Return the start of each step that has begun, so that replanning cannot move it."""
+    begun = {one.step: one.start_s for one in reversed(plan.occurrences) if one.start_s <= now_s}
+    return begun | dict(plan.activated)
+
+
+def with_stakes(plan: Plan, stakes: Mapping[str, float]) -> Plan:
+    """Select all targets anew, except replayed ones, for the reported stakes. Raises PlanError."""
+    nodes = tuple(replace(node, stake=stakes.get(node.name, node.stake)) for node in plan.nodes)
+    return again(replace(plan, nodes=nodes, declared_nodes=plan.nodes, occurrences=()))
 
 
 def activate_batch(plan: Plan, occurrence_name: str, at_s: float) -> Plan:
@@ -409,7 +430,12 @@ def _choose_targets(
     pool = _node_pool(step, name, number, at_s, state, earlier)
     reused = state.plan.choices.get(name)
     if reused is None:
-        return step.fault.choose(pool)
+        try:
+            return step.fault.choose(pool)
+        except ChoiceError:  # for example, 'f' is nobody among three validators, whatever their full nodes
+            if not state.plan.declared_nodes:
+                raise
+            return step.fault.choose(replace(pool, nodes=state.plan.declared_nodes))
     if missing := set(reused.targets) - set(pool.names):
         raise ChoiceError(
             f"the replayed run targeted {', '.join(sorted(missing))}, which this network does not have"
@@ -550,6 +576,7 @@ def _timing(
     # A persistent fault, such as an upgrade, is never reverted unless the step has a ``for``.
     stays = step.fault.stays and step.lasting is None
     duration_s = None if stays else _duration_s(step, protocol_units)
+    duration_s = plan.extended[name] - at_s if name in plan.extended else duration_s
 
     def spread(phase: str, spec: Spread | None) -> spans.UnitSpread | None:
         """Return the duration of a gradual onset or heal, and the units' order; None if it is sudden."""

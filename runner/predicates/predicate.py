@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from runner.judge.decision.view import View
     from runner.judge.observed.fact_history import FactHistory
     from runner.records.progress_limit import ProgressLimit
+    from runner.records.standard_checks import NotChecked
 
 _NOT_CUSTOM = "it must be a subclass of seatrial.NodeCheck or seatrial.NetworkCheck"
 _names: dict[str, type[Predicate]] = {}
@@ -141,6 +142,10 @@ class Predicate(Values):
     def unchecked(self, view: View) -> Mapping[str, NodeEvidence]:
         """Return the nodes that still owe an observation at the end of the run; see ``after_fault``."""
         return {}
+
+    def omissions(self, view: View) -> Iterable[NotChecked]:
+        """For a standard check: return what its pass has not shown, as its window closes."""
+        return ()
 
     def is_per_layer(self) -> bool:
         """Return whether the predicate is split by layer. This may depend on the fields."""

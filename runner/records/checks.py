@@ -17,6 +17,7 @@ IncidentKind = Literal[
     "container",
     "rollback",
     "lost_block",
+    "lost_chain",
     "lost_write",
     "duplicate_write",
     "stale_read",
@@ -57,7 +58,7 @@ class Check:
     subject: str = ""
     """What it examines, as in "conflicts not checked"."""
     words: Mapping[str, Words] = field(default_factory=dict)
-    """By the condition's fact; the empty key is for a condition without one."""
+    """By the condition's fact; the empty key is for a condition without one, and ``*`` for any."""
     about: str = ""
     needs: str = "nothing"
     lacks: str = ""
@@ -70,6 +71,8 @@ class Check:
     uses_workload: bool = False
     on_blocks: bool = False
     """Whether it also applies to a fact that appears late, and to what nodes report in the final stop."""
+    is_learned: bool = False
+    """Whether the steady state only shows what the recovery must restore, and need not meet the check."""
     allows_gaps: bool = False
     """Whether a node that reports nothing for a while is left to the recovery."""
     forbids_event: bool = False
@@ -136,12 +139,23 @@ _ROWS = (
         uses_workload=True,
     ),
     Check(
+        "healthy",
+        when="recovery",
+        module="roles",
+        subject="health",
+        words={"*": Words("healthy", "as healthy as before the faults")},
+        about="Each [health fact](roles.md#health) that was in order before the faults is so again.",
+        needs="a fact such as `synced`",
+        waivable_by=("steps", "nodes", "fact"),
+        is_learned=True,
+    ),
+    Check(
         "no_crash",
         when="always",
         module="nodes",
         result="no crash",
-        words={"": Words("no crash", "no node exits unexpectedly")},
-        about="No node or helper exits unexpectedly.",
+        words={"": Words("no crash", "no node exits unexpectedly or panics")},
+        about="No node or helper exits unexpectedly, or logs an [unrecovered panic](#panics).",
         damage=Damage("crash", "a crash", 8),
         forbids_event=True,
     ),
@@ -187,6 +201,18 @@ _ROWS = (
         on_blocks=True,
         allows_gaps=True,
         forbids_event=True,
+    ),
+    Check(
+        "keeps_chain",
+        when="always",
+        module="chain",
+        result="no lost chain",
+        subject="durability",
+        words={"": Words("no lost chain", "the chain survives a restart of all nodes")},
+        about="The chain [survives a restart of all nodes](#chains-without-finality).",
+        needs="`height`, where `never_back` does not apply",
+        damage=Damage("lost_chain", "a lost chain", 1),
+        waivable_by=("steps",),
     ),
     Check("prefix_intact", when="explicit", damage=Damage("lost_block", "a lost block", 1)),
     Check(
@@ -259,6 +285,16 @@ _ROWS = (
         about="During a fault, a healthy quorum works within the [failover limit](#the-failover-limit).",
         needs="a `quorum` from the network or its preset, and a rising fact or a workload",
         waivable_by=("steps",),
+    ),
+    Check(
+        "proposes",
+        when="always",
+        module="roles",
+        result="validators propose",
+        subject="proposals",
+        words={"": Words("validators propose", "every former proposer proposes again")},
+        about="After each fault, every validator that proposed before [proposes again](roles.md#proposals).",
+        needs="blocks that name their `proposer`",
     ),
 )
 CHECKS = {row.name: row for row in _ROWS}

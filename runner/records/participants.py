@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, cast
 
 from faults.node_pool import NodeInfo
 from faults.participants import Participants
 from faults.quorum import DEFAULT_QUORUM
+from runner.records.events.run import RunEvent
 
 
 def quorum_of(header: Mapping[str, Any]) -> float:
@@ -29,3 +30,9 @@ def participants_of(header: Mapping[str, Any]) -> Participants:
         for node in header.get("nodes", ())
         if isinstance(node, Mapping)
     )
+
+
+def with_stakes(header: RunEvent, stakes: Mapping[str, float]) -> RunEvent:
+    """Return a ``run`` event whose nodes have the stakes that the steady state showed."""
+    nodes = [{**node, "stake": stakes.get(node["name"], node.get("stake", 1.0))} for node in header["nodes"]]
+    return cast(RunEvent, {**header, "nodes": nodes})

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any, Literal
 
 
@@ -23,13 +23,21 @@ class Derived:
     """Whether no connection between the nodes could be observed."""
     rest_s: float = 0.0
     """The longest pause of a chain that was already growing, if it would count as a halt; otherwise 0."""
+    stakes: Mapping[str, float] = field(default_factory=dict)
+    """The voting power that the nodes reported, if it replaces the file's stakes."""
+    healthy: Mapping[str, Sequence[str]] | None = None
+    """Each health fact that was in order → the nodes at which it was not. None before the steady state."""
+    turns: Mapping[str, int] | None = None
+    """Each proposer → the number of its turns; empty unless they took turns. None before the steady state."""
+    round_robin: bool = False
+    """Whether the proposers kept a fixed order."""
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Derived:
         """Build the values from a ``steady`` event's ``derived``, ignoring unknown keys."""
         known = {key: value for key, value in data.items() if key in cls.__dataclass_fields__}
         lists: dict[str, Any] = {key: tuple(value) for key, value in known.items() if isinstance(value, list)}
-        return cls(**known | lists)
+        return cls(**{"healthy": {}, "turns": {}, **known, **lists})
 
 
 @dataclass(frozen=True)
@@ -38,10 +46,20 @@ class NotChecked:
 
     check: str
     reason: str
-    cause: Literal["unobserved", "idle", "permanent_fault", "never_stopped", "impaired"] = "unobserved"
+    cause: Literal[
+        "unobserved",
+        "idle",
+        "permanent_fault",
+        "never_stopped",
+        "impaired",
+        "unexamined",
+        "open_outage",
+        "unused",
+    ] = "unobserved"
     """Whether the network file gives the check nothing to examine, the chain stood still although no preset
-    says that it may, a fault was never healed, a version was never stopped gracefully, or there was an
-    outage while faults impaired every quorum.
+    says that it may, a fault was never healed, a version was never stopped gracefully, there was an
+    outage while faults impaired every quorum, the faults never put the check to the test, a fault ended
+    during an outage, or no check uses a declared fact.
     """
     fact: str = ""
 

@@ -129,6 +129,12 @@ class ExpectationVerdict:
     """The parts of ``reason`` that may explain the result, such as a failed query; only written if any."""
     node_versions: Mapping[str, str] = field(default_factory=dict)
     """The versions of the nodes in ``causes``; only written if the run had several versions."""
+    shared_with: tuple[str, ...] = ()
+    """The other faults for which this standard recovery decides; only written if any."""
+    unrecovered_s: Mapping[str, float] = field(default_factory=dict)
+    """For how long the network failed after each of those, until the next fault began; only written if any.
+    ``recovery_s`` is at least that long.
+    """
 
     @property
     def is_timed(self) -> bool:
@@ -358,6 +364,7 @@ class Verdict:
         _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats")
         for expectation in plain["expectations"]:
             _drop_if_empty(expectation, "recovery_range_s", "standard", "source", "hints", "node_versions")
+            _drop_if_empty(expectation, "shared_with", "unrecovered_s")
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
                 if expectation[optional] in (None, []):  # a time of 0 is kept
                     del expectation[optional]
@@ -414,7 +421,7 @@ def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
     fields["coverage"] = tuple(
         CoverageCount(**_known_fields(CoverageCount, item)) for item in fields.get("coverage", ())
     )
-    for key in ("caveats", "conditions", "hints"):
+    for key in ("caveats", "conditions", "hints", "shared_with"):
         fields[key] = tuple(fields.get(key, ()))
     if fields.get("recovery_range_s") is not None:
         fields["recovery_range_s"] = tuple(fields["recovery_range_s"])

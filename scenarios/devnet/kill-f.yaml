@@ -6,7 +6,7 @@ network:
   nodes: {count: 7, use: devnet, layer: 500ms}
 limits: {lose_quorum: true}
 timeline:
-  - {at: 2s, for: 8s, kill: {pick: f}, name: some}
+  - {at: 2s, for: 1.6 failovers, kill: {pick: f}, name: some}
   - {for: 8s, kill: {pick: f+1}, name: too_many}
 expect:
   - {during: too_many, within: 4s, that: {stalled: finalized}}

@@ -11,7 +11,7 @@ from tests.system.conftest import ROOT, SEED, causes
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 KNOWN = {b["name"]: b for b in bugs.as_json()["bugs"]}
-OF_THE_RECOVERY = ("up", "connected", "agree", "progress")
+OF_THE_RECOVERY = ("up", "connected", "agree", "progress", "healthy")
 """With ``--fail-early``, another check could end the run before these are due."""
 
 

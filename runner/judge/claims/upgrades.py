@@ -200,7 +200,8 @@ def _wrong_starts(
     since, end = span
     # The extra millisecond skips the start at ``since`` itself.
     for event in _starts(index, node, since + 1e-3, end - TOLERANCE_S):
-        if event.get("version") != version:
+        is_same_container = event.get("why") == "supervisor" and "version" not in event
+        if event.get("version") != version and not is_same_container:
             t = float(event["t"])
             started_version = event.get("version") or "its original version"
             text = (

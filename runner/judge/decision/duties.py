@@ -120,3 +120,30 @@ def fault_times(view: Instant, rolls: Iterable[Span]) -> Spans:
         for _, end in faults.overlapping(since - view.sample_s, since)
         if end <= since
     )
+
+
+def without_vote(view: Instant) -> frozenset[str]:
+    """Return the nodes whose vote a membership change may have taken away."""
+    return frozenset(node for node, stake in view.memory.changed_stakes(view.now.t).items() if not stake)
+
+
+def undisturbed_since(view: Instant) -> float:
+    """Return when the last fault ended and its nodes had started; inf before any fault, and during one."""
+    now = view.now.t
+    ended = max((end for start, end in view.memory.faults if start <= now), default=inf)
+    if ended > now:
+        return inf
+    away = (
+        owes_no_response(view, node) for node in view.memory.states.unsettled(ended, ended + view.sample_s)
+    )
+    return max(
+        [
+            ended,
+            *(
+                end
+                for spans in away
+                for _, end in spans.overlapping(ended, ended + view.sample_s)
+                if end <= now
+            ),
+        ]
+    )

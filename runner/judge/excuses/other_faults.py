@@ -84,7 +84,7 @@ def other_faults(
     own_end = min(opens, planned_end - EDGE_S)  # a fault that begins just as these end is a later one
     others, excusing, disturbing = [], [], []
     for fault in everything:
-        periods = [(part.start, inf if part.end is None else part.end) for part in fault.intervals]
+        periods = [(part.start, inf if part.end is None else part.end) for part in fault.disturbances]
         periods = [(start, end) for start, end in periods if end >= own_end]
         if fault.name in own_faults or not periods:
             continue

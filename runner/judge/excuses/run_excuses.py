@@ -74,6 +74,14 @@ class RunExcuses:
             is_own = frame.occurrence in (fault.name, "faults")
             if proof.intervals and not proof.is_proved and (is_own or overlaps(self._index, fault, frame)):
                 cause = f"fault '{fault.name}' was not verified: {proof.reason}"
+                start = -inf if is_own and not frame.faults else fault.start - BEFORE_S
+                # A fault that was still active at the deadline may be why an earlier failure lasted.
+                is_over = fault.end is not None and fault.end < frame.deadline and proof.healed is not False
                 yield Excuse(
-                    "doubt", "everything", -inf if is_own else fault.start - BEFORE_S, inf, cause, UNVERIFIED
+                    "doubt",
+                    "everything",
+                    start,
+                    fault.end if is_over and fault.end else inf,
+                    cause,
+                    UNVERIFIED,
                 )

@@ -6,7 +6,7 @@ once per sample.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from math import inf
 from typing import Any
 
@@ -84,6 +84,17 @@ class LiveJudge:
         """Evaluate an ``after`` condition on the latest sample, for faults between these timeline times."""
         timeline_start = self.history.zero or 0.0
         return self._run.evaluate(that, "after", timeline_start + ended_s, timeline_start + began_s)
+
+    def has_open_outage(self, steps: Collection[str], *, worked_by_s: float) -> bool:
+        """Return whether the quorum that these active steps leave has an outage within its limit.
+
+        Any pause counts as one if it began before the timeline time ``worked_by_s``.
+        """
+        finding = self._run.standard_invariant("available", steps)
+        if finding.answer is Answer.HELD:
+            is_pausing = (finding.confirmed or inf) < (self.history.zero or 0.0) + worked_by_s
+            return (is_pausing or finding.failing_period is not None) and not finding.outages
+        return finding.answer is Answer.UNKNOWN and bool(finding.outages)
 
     def idle_from_s(self, name: str) -> float:
         """Return the timeline time from which a fault only waits for its step's end; inf if unknown."""

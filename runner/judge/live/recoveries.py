@@ -39,6 +39,7 @@ class Recoveries:
         """The ``after`` windows that have opened, by expectation and occurrence."""
         self._awaited_recoveries: list[LiveRecovery] = []
         """The windows that steps with ``after_recovery`` wait for."""
+        self._awaits_turns_until = -inf
 
     def of(self, expectation: Expectation, now: float) -> list[tuple[str, LiveRecovery]]:
         """Return an expectation's windows that have opened, with their occurrences."""
@@ -81,6 +82,12 @@ class Recoveries:
         if self._run.history.memory.sample_s > 2 * EDGE_S and not is_closed:
             has_recovered &= now > recovery.state.last_met + EDGE_S
         unmet = "" if recovery.last.answer is Answer.HELD else recovery.last.reason
+        if (
+            has_recovered
+            and self._run.history.snapshot
+            and self._run.history.snapshot.t <= self._awaits_turns_until
+        ):
+            return RecoveryStatus(False, True, unmet="a validator has yet to propose")
         return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet)
 
     def _has_outlasted_hold(self, recovery: LiveRecovery) -> bool:
@@ -138,6 +145,8 @@ class Recoveries:
 
     def feed(self, snapshot: Snapshot) -> None:
         """Evaluate the open windows on a sample."""
+        if self._run.scenario.derived.turns:
+            self._follow_turns(snapshot.t)
         for expectation in self._run.scenario.expect:
             if expectation.phase == "after":
                 self._update_recovery_windows(expectation, snapshot.t)
@@ -147,6 +156,14 @@ class Recoveries:
         for recovery in self._awaited_recoveries:
             if recovery.wants(snapshot.t):  # this sample can change the result
                 self._feed(recovery, snapshot.t, "", OtherFaults())
+
+    def _follow_turns(self, t: float) -> None:
+        steps = {fault.step for group in self._fault_groups(t)[-1:] for fault in group.faults}
+        finding = self._run.standard_invariant("proposes", steps)
+        if finding.failing_period:  # the verdict may need a few more samples than this for a violation
+            self._awaits_turns_until = t + 2 * LATER_S
+        elif finding.confirmed:
+            self._awaits_turns_until = -inf
 
     def _update_recovery_windows(self, expectation: Expectation, t: float) -> None:
         occurrences = self._run.history.occurrences

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from math import inf
 
 from runner.judge.decision.view import View
@@ -18,6 +18,8 @@ from runner.judge.signals.expressions import (
 from runner.judge.state.history import History
 from runner.judge.state.occurrences import Occurrence
 from runner.predicates.predicate import Finding
+from runner.records.checks import STANDARD
+from runner.scenario.checks.waivers import conditions, for_steps
 from runner.scenario.checks.windows import WindowTimes, window_times
 from runner.scenario.model import Expectation, Scenario, That
 from runner.scenario.observers.layers import declarations
@@ -84,6 +86,15 @@ class RunSoFar:
             deadline=deadline,
         )
         return evaluate(expression, view)
+
+    def standard_invariant(self, check: str, steps: Collection[str]) -> Finding:
+        """Evaluate a standard ``always`` check, less its waivers for these steps, on the latest sample."""
+        zero = self.history.zero or 0.0
+        for expectation in self.scenario.expect:
+            if expectation.standard and expectation.name == STANDARD[check].result:
+                owed = for_steps(expectation, steps, self.scenario.network)
+                return self.evaluate(owed.that, "always", zero, zero) if conditions(owed) else NOTHING_SEEN
+        return NOTHING_SEEN
 
     def _stops(self, now: float) -> Iterator[Stop]:
         """Yield the stops so far, without those whose end is overdue because their host is lost."""

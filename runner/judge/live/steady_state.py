@@ -17,7 +17,9 @@ from runner.judge.signals.expressions import (
     facts_needing_interval,
 )
 from runner.judge.standard.derivation import Derivation, last_rise
+from runner.judge.standard.roles import Roles
 from runner.predicates.predicate import Answer, Finding
+from runner.records.standard_checks import Derived
 from runner.scenario.checks.standard_checks import STEADY, bind
 from runner.scenario.checks.windows import BEFORE_WITHIN_S, within_and_hold
 from runner.scenario.model import Expectation
@@ -60,6 +62,8 @@ class SteadyState:
     def __init__(self, run: RunSoFar, *, derives: bool) -> None:
         self._run = run
         self._derivation = Derivation(run.scenario) if derives and run.scenario.standard else None
+        self._roles = Roles(run.scenario) if self._derivation else None
+        self._derived = Derived()
         self.streaks: defaultdict[str, _Streak] = defaultdict(_Streak)
 
     def feed(self, snapshot: Snapshot) -> None:
@@ -105,6 +109,8 @@ class SteadyState:
         still_learning = self._await_intervals(now, allowance_s)
         if still_learning is not None:
             return still_learning
+        if self._roles and self._roles.awaits_turns:
+            return SteadyStatus(False, reason="learning which validators propose")
         return SteadyStatus(reached=True, learnt=self.learnt())
 
     def _streak_status(self, expectation: Expectation, sampled_at: float, now: float) -> SteadyStatus:
@@ -188,7 +194,7 @@ class SteadyState:
         return SteadyStatus(True, learnt=self.learnt())
 
     def _derive(self, snapshot: Snapshot) -> None:
-        if self._derivation is None:
+        if self._derivation is None or self._roles is None:
             return
         first_sample_at = self._run.history.first_sample or snapshot.t
         view = view_of(
@@ -200,9 +206,10 @@ class SteadyState:
             units=self._run.units,
         )
         derived = self._derivation.update(view, all_respond=self.all_respond)
+        if replace(derived, pause_s=0.0) != replace(self._derived, pause_s=0.0):
+            self.streaks[STEADY] = _Streak(unmet=self.streaks[STEADY].unmet)
+        self._derived, derived = derived, self._roles.added_to(derived, view)
         if derived != self._run.scenario.derived:
-            if replace(derived, pause_s=0.0) != replace(self._run.scenario.derived, pause_s=0.0):
-                self.streaks[STEADY] = _Streak(unmet=self.streaks[STEADY].unmet)
             self._run.scenario = bind(self._run.scenario, derived)
 
     def _evaluate_before(self, snapshot: Snapshot) -> None:

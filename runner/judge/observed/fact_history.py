@@ -24,6 +24,7 @@ from runner.judge.observed.log_index import LogIndex
 from runner.judge.observed.node_states import NodeStates
 from runner.judge.observed.placement import Placement
 from runner.judge.observed.process_index import ProcessIndex
+from runner.judge.observed.proposals import Proposals
 from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
 from runner.judge.observed.reorgs import Reorgs
 from runner.judge.observed.sample_changes import Change, PointGroup, SampleChanges
@@ -159,6 +160,11 @@ class FactHistory:
         """Returns the fault model's healthy quorum at a time."""
         self.quorum_by_fault: Callable[[float, float], Mapping[str, FaultQuorum]] = lambda start, end: {}
         """Returns the longest unchanged period with a healthy quorum of each fault in a time range."""
+        self.changed_stakes: Callable[[float], Mapping[str, float]] = lambda t: {}
+        """Returns the lowest stake that each node may have, if a membership change has touched it."""
+        self.proposals = Proposals()
+        self.disk_faults: list[tuple[float, float]] = []
+        """Those of ``faults`` that may take data from a disk."""
         self.unfollowed: Mapping[str, str] = {}
         """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
         self.restarts: dict[str, list[float]] = {}

@@ -124,6 +124,10 @@ class LogIndex:
             insort(lines, Line(line_end, line_start, text))
         self._widest_s = max(self._widest_s, end - start)
 
+    def nodes_with(self, *patterns: str) -> set[str]:
+        """Return the nodes that have logged any of these patterns."""
+        return {node for node, pattern in self._lines if pattern in patterns}
+
     def lines(self, node: str, pattern: str, since: float, until: float) -> Iterator[Line]:
         """Yield the lines that may have been written between two times, earliest first."""
         lines = self._lines.get((node, pattern), [])

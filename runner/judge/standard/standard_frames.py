@@ -162,7 +162,8 @@ def _recoveries(
         else:
             own = [proofs[fault.name] for fault in group.faults]
             frame = window_bounds.after_frame(owed, index, own, group.last.name, units)
-        frame = window_bounds.completed(replace(frame, others=OtherFaults()), owed, index, rolling)
+        frame = replace(frame, others=OtherFaults(), faults=tuple(fault.name for fault in group.faults))
+        frame = window_bounds.completed(frame, owed, index, rolling)
         if frame.why_unknown:
             yield StandardFrame(owed, frame)
             continue

@@ -8,6 +8,7 @@ from dataclasses import replace
 from runner.judge.claims.fault_verification import Proof
 from runner.judge.findings.finding import Answer
 from runner.judge.findings.logic import SEVERITY
+from runner.judge.standard import omissions
 from runner.judge.standard.standard_frames import groups_of, owed_recovery
 from runner.judge.standard.unchecked_damage import UncheckedDamage
 from runner.judge.standard.unstopped_versions import unstopped_versions
@@ -16,7 +17,7 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import Incident
-from runner.records.checks import DAMAGE, damage_of
+from runner.records.checks import DAMAGE, STANDARD, damage_of
 from runner.records.standard_checks import NotChecked
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.checks.standard_checks import RECOVERY, StandardChecks
@@ -24,7 +25,10 @@ from runner.scenario.model import Scenario
 
 
 def merged(
-    results: Iterable[ExpectationVerdict], checks: StandardChecks, windows: Iterable[Window]
+    results: Iterable[ExpectationVerdict],
+    checks: StandardChecks,
+    windows: Iterable[Window],
+    index: JournalIndex,
 ) -> tuple[tuple[ExpectationVerdict, ...], list[NotChecked]]:
     """Keep the worst result of each standard check, unless that shows that the check did not apply."""
     results = tuple(results)
@@ -35,24 +39,13 @@ def merged(
         for name, one in checks.if_observed.items()
         if name in worst and worst[name].verdict == "unknown"
     }
-    lacking |= {
-        name: one
-        for name, one in _excused_outages(windows)
-        if name in worst and worst[name].verdict == "held"
-    }
+    held = {name for name, one in worst.items() if one.verdict == "held"}
+    omitted = [(name, one) for name, one in omissions.of_passes(windows, index) if name in held]
+    lacking |= {name: one for name, one in omitted if one.check in STANDARD}
     kept = (
         one for one in results if not one.standard or (one is worst[one.name] and one.name not in lacking)
     )
-    return tuple(kept), list(lacking.values())
-
-
-def _excused_outages(windows: Iterable[Window]) -> Iterator[tuple[str, NotChecked]]:
-    """Yield the availability checks that passed an outage, because the faults left no healthy quorum."""
-    for window in (one for one in windows if one.expectation.standard and one.phase == "always"):
-        findings = (one.finding for track in window.member_tracks for one in track.sample_results)
-        if excused := [one for one in findings if one.outages and one.answer is Answer.HELD]:
-            longest = max(excused, key=lambda one: one.outages.total)
-            yield window.expectation.name, NotChecked("available", longest.reason, "impaired")
+    return tuple(kept), list(dict.fromkeys([*lacking.values(), *(one for _, one in omitted)]))
 
 
 def not_checked(
@@ -63,6 +56,8 @@ def not_checked(
     has_upgrade = any("version" in proof.occurrence.claims for proof in proofs.values())
     if scenario.standard:
         yield from checks.not_checked
+        yield from omissions.unused_facts(scenario, checks)
+    yield from omissions.verification(scenario)
     if is_complete and (has_upgrade or "graceful_stop" in scenario.standard):
         yield from (one.not_checked() for one in unstopped_versions(index, scenario.network, checks.waivers))
     recovery = next((one for one in scenario.expect if one.name == RECOVERY), None)

@@ -37,6 +37,7 @@ from runner.records.events.nodes import PlaceEvent, ProblemEvent
 from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent
 from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEvent, StepEvent
 from runner.records.events.union import typed
+from runner.records.participants import with_stakes
 from runner.scenario.checks.windows import HOLD_S
 
 GAP = 2.5
@@ -122,13 +123,18 @@ class History(Timeline):
         return ()
 
     def _run(self, event: RunEvent) -> None:
-        self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
-        self._nodes.record_header(event)
+        self._set_nodes(self._index.header if self._index.derived.stakes else event)
         self._set_up_layers()
         self.units = event.get("units") or {}
         self.memory.has_final_audit = bool(event.get("audits"))
-        self.quorums = HealthyQuorums(event, self, self.model_timeline, self.memory.states, self._whole_run)
+
+    def _set_nodes(self, header: RunEvent) -> None:
+        self.roster = Roster(tuple(map(node_of, header.get("nodes", ()))))
+        self._nodes.record_header(header)
+        self.quorums = HealthyQuorums(header, self, self.model_timeline, self.memory.states, self._whole_run)
         self.memory.quorum_at, self.memory.quorum_by_fault = self.quorums.at, self.quorums.by_fault
+        membership = self.model_timeline.membership
+        self.memory.changed_stakes = lambda t: membership.at(t).lowest
 
     def _set_up_layers(self) -> None:
         """Create the state that is kept per layer: the history of its facts, and its peer graphs."""
@@ -150,6 +156,8 @@ class History(Timeline):
         is not saved.
         """
         super()._steady(event)
+        if self.derived.stakes and not self._has_full_index:
+            self._set_nodes(with_stakes(self._index.header, self.derived.stakes))
         steady_at = float(event["zero"])
         self._add_steady_state(steady_at)
         for estimator in self._estimators().values():
@@ -197,6 +205,9 @@ class History(Timeline):
         self.memory.faults_with_starts = {
             (one.start, one.end or inf) for one in self.occurrences.values() if one.starts_processes
         }
+        self.memory.disk_faults = [
+            (one.start, one.end or inf) for one in self.occurrences.values() if one.may_lose_data
+        ]
         is_live_run = not self._has_full_index
         if is_live_run:
             # Workloads are compared with the period from the start of the experiment to its first fault.

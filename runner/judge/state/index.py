@@ -30,6 +30,7 @@ from runner.records.events import nodes as node_events
 from runner.records.events.base import Pairs
 from runner.records.events.observations import FatalLineEvent, SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
+from runner.records.participants import with_stakes
 from runner.workload.history import WorkloadHistories
 
 MAX_NODES_SCANNED_PER_SAMPLE = 16
@@ -243,6 +244,11 @@ class JournalIndex(Timeline):
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._process_sample_times.setdefault(node.host, [])
+
+    def _steady(self, event: run.SteadyEvent) -> None:
+        super()._steady(event)
+        if self.derived.stakes:
+            self._run(with_stakes(self.header, self.derived.stakes))
 
     def _check(self, event: run.CheckEvent) -> None:
         self.checks[event["name"]] = float(event["t"])

@@ -66,6 +66,23 @@ class Occurrence:
         return bool(self.claims & {"restarted", "version"}) and "down" not in self.claims
 
     @property
+    def may_lose_data(self) -> bool:
+        """Whether it does more to a disk than to stop its node."""
+        return bool(
+            self.claims & {"fsync", "crash_power_loss"}
+            or ("down" in self.claims and self.claims - {"down", "started", "backup"})
+        )
+
+    @property
+    def disturbances(self) -> tuple[Interval, ...]:
+        """The intervals in which it can explain a failure. A new version or node is no lasting fault."""
+        if not self.claims or self.claims - {"version", "started"}:
+            return self.intervals
+        return tuple(
+            Interval(t, t, one.units) for one in self.intervals for t in (one.start, one.end) if t is not None
+        )
+
+    @property
     def is_single_action(self) -> bool:
         """Whether it acts once and has no heal, so that it has no ``during``."""
         has_no_heal = self.outlasts_step or all(one.end == one.start for one in self.intervals)

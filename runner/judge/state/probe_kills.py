@@ -59,7 +59,7 @@ def faulted(node: str, occurrences: Iterable[Occurrence], states: NodeStates) ->
     direct = Spans(
         (interval.start, inf if interval.end is None else interval.end)
         for occurrence in occurrences
-        for interval in occurrence.intervals
+        for interval in occurrence.disturbances
         if interval.end != interval.start
         and CLAIM not in occurrence.claims
         and node in (occurrence.involved_nodes if interval.units is None else interval.units)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import NamedTuple
 
 from runner.judge.decision.soundness import FIX_CUSTOM_CODE
@@ -189,9 +190,12 @@ def _no_steady_state(window: Window, result: Resolution) -> Wording | None:
 
 
 def _fault_is_unverified(window: Window, result: Resolution) -> Wording | None:
+    """A fault that is over does not explain a failure from before it. One that may have lasted does."""
     failed_by = window.end if result.failed_at is None else result.failed_at
     for row in window.frame.excuses:
-        if row.scope == "everything" and row.start <= failed_by:
+        if row.scope == "everything" and row.start <= (
+            window.failing_since(failed_by) if row.end < inf else failed_by
+        ):
             figures = {name: getattr(result, name) for name in Wording._fields[2:]}
             return wording.excused(result.reason, row)._replace(**figures)
     return None

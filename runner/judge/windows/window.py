@@ -45,6 +45,7 @@ from runner.judge.windows.hidden_recoveries import HiddenRecoveries
 from runner.judge.windows.leaks import LeakSignal
 from runner.predicates.predicate import Answer, Finding
 from runner.records.progress_limit import ProgressLimit
+from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Expectation, Named, That
 
 
@@ -183,6 +184,9 @@ class Window:
         """The nodes whose last fault came too shortly before the end of ``always`` to show a halt."""
         self.unchecked: Finding | None = None
         """Why a safety claim was not seen to survive the last fault, as of the end of the run."""
+        self.inherited_failure: float | None = None
+        """Since when an earlier recovery was failing, if this window's fault interrupted that."""
+        self.omissions: list[NotChecked] = []
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a recovery is undecided then."""
@@ -381,6 +385,15 @@ class Window:
             if self.last_snapshot is not None or track.first_violated is not None:
                 self._record_nodes(view.now.t, track.evaluate(view))
 
+    def failing_since(self, t: float) -> float:
+        """Return when the failure that is in progress at ``t`` began."""
+        since = t
+        for sample in (one for one in reversed(self.joint_track.all_results) if one.t <= t):
+            if sample.answer is Answer.HELD:
+                return since
+            since = sample.t if sample.answer is Answer.VIOLATED else since
+        return self.inherited_failure or since
+
     def check_run_end(self, view: View) -> None:
         """Check that the safety claims have seen each node since the last fault."""
         self.unchecked = unchecked(self.expectation.that, view)
@@ -394,6 +407,8 @@ class Window:
             self.progress_limits = progress_limits(that, view, frame.tolerate_s)
             for track in self.tracks() if frame.others.stopped else ():
                 track.hidden.require(frame.others.stopped & required_nodes(track.that, view))
+        if self.expectation.standard:
+            self.omissions = [one for check in predicates(that) for one in check.omissions(view)]
         if self.phase == "always" and (view.memory.down or view.memory.faults):
             due_by_node = progress_due(that, view, frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]

@@ -2,7 +2,11 @@ about: Validators and full nodes of CometBFT, of chains built on it (Cosmos SDK)
 source: https://docs.cometbft.com/v0.38/rpc
 tried: live
 ran_against: CometBFT 0.38.9 and 0.38.26
-protocol: {quorum: 2/3, recovery: 60s}
+protocol:
+  quorum: 2/3
+  recovery: 60s
+  # The Cosmos SDK reports its planned halts in the same way.
+  fatal: CONSENSUS FAILURE(?!.*(UPGRADE .* NEEDED|halt per configuration))
 observe:
   # Committed blocks are final, so the head is the latest finalized block.
   - http: /status
@@ -23,6 +27,7 @@ observe:
     every: 1s
     facts:
       finalized: {each: result.block_metas, point: [header.height, block_id.hash]}
+      block_proposer: result.block_metas.0.header.proposer_address
   # Older blocks, for 'prefix_intact', 'reorg_depth' and the final audit.
   - http: /blockchain?minHeight=$height&maxHeight=$height
     ports: {rpc: 26657}

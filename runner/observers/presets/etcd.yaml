@@ -20,6 +20,7 @@ observe:
       # Protobuf JSON omits zero values: a member that knows no leader sends no 'leader'.
       leader: (leader || '0') == header.member_id
       leader_id: leader
+      learner: header && (isLearner || `false`)
       height: header.revision
       applied: raftAppliedIndex
       term: raftTerm

@@ -8,6 +8,7 @@ from typing import Any
 
 from faults.fault import Fault
 from runner.plan.model import Plan, PlanProblem
+from runner.scenario.standard.voting_power import power_facts
 
 CLOCK_MACHINES = ("x86_64", "aarch64")
 """The CPU architectures that the vDSO clock patch supports."""
@@ -130,8 +131,10 @@ def intercepted_nodes(plan: Plan) -> frozenset[str]:
 
 
 def _possible_targets(plan: Plan, step: str) -> set[str]:
-    """Return the nodes that a step targets; all nodes if it is not scheduled yet (open)."""
-    if step in plan.open_steps:
+    """Return the nodes that a step targets; all nodes if the run may yet select others."""
+    if step in plan.open_steps or (
+        getattr(plan.steps[step].fault, "pick", None) and power_facts(plan.scenario)
+    ):
         return {node.name for node in plan.nodes}
     return {
         name

@@ -75,6 +75,8 @@ def _subjects(entries: Sequence[Record]) -> str:
 
 def _subject(entry: Record) -> str:
     subject, fact = str(SUBJECTS.get(entry["check"], entry["check"])), entry["fact"]
+    if entry["cause"] == "unused":
+        return f"'{fact}'"
     if not fact or entry["check"] not in ("agree", "progress"):
         return subject
     return "finality" if fact == "finalized" else f"{subject} of {fact}"

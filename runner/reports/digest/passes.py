@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from runner.reports.digest.model import Item, Mark, Record
 from runner.reports.digest.wording import joined, words
-from runner.reports.formatting import count, format_limit, format_names, format_recovered
+from runner.reports.formatting import count, format_duration, format_limit, format_names, format_recovered
 
 MAX_NAMED = 4
 NOTABLE_LAG_S = 0.5
@@ -81,6 +81,7 @@ def check_items(verdict: Record, *, is_brief: bool) -> Iterator[Item]:
     recoveries = [row for row in recoveries if row.get("standard")] or recoveries
     if recoveries:
         yield Item(Mark.PASSED, _recovery(recoveries, len(verdict.get("faults", ())), is_brief=is_brief))
+    yield from _unrecovered(recoveries)
     invariants = [row for row in rows if row["phase"] == "always" and _has_plain_names(row)]
     others = [row for row in rows or verdict["expectations"] if row not in (*recoveries, *invariants)]
     texts = [_invariants(invariants), _others(others, is_brief=is_brief)]
@@ -97,16 +98,32 @@ def _has_plain_names(row: Record) -> bool:
 def _recovery(rows: Sequence[Record], fault_count: int, *, is_brief: bool) -> str:
     slowest = max(rows, key=lambda row: row.get("recovery_s") or 0.0)
     figure = f"in {format_recovered(slowest)} (limit {format_limit(slowest['within_s'])})"
+    if slowest.get("recovery_s") in slowest.get("unrecovered_s", {}).values():
+        figure = (
+            f"in over {format_duration(slowest['recovery_s'])} (limit {format_limit(slowest['within_s'])})"
+        )
+    sharing = sum(len(row["shared_with"]) + 1 for row in rows if row.get("shared_with"))
     steps = {row.get("of") for row in rows}
     if len(steps) > 1:
-        text = f"recovered {len(steps)} times, slowest {figure}"
+        shared = f" ({sharing} faults shared a recovery)" if sharing else ""
+        text = f"recovered {len(steps)} times{shared}, slowest {figure}"
+    elif sharing:
+        text = f"recovered from {sharing} faults together {figure}"
     elif fault_count > 1:
         text = f"recovered after {'the last fault' if steps == {'faults'} else slowest.get('of')} {figure}"
     else:
         text = f"recovered {figure}"
-    shared = (one for one in slowest.get("conditions", ()) if all(one in row["conditions"] for row in rows))
-    names = ", ".join(dict.fromkeys(words(one).name for one in shared))
-    return f"{text}: {names}" if 0 < len(names) <= 80 and not is_brief else text
+    common = (one for one in slowest.get("conditions", ()) if all(one in row["conditions"] for row in rows))
+    names = ", ".join(dict.fromkeys(words(one).name for one in common))
+    return f"{text}: {names}" if 0 < len(names) <= 90 and not is_brief else text
+
+
+def _unrecovered(rows: Sequence[Record]) -> Iterator[Item]:
+    """Name the longest failure that a later fault interrupted, and may have cured."""
+    failures = [(s, name, row["of"]) for row in rows for name, s in row.get("unrecovered_s", {}).items()]
+    for seconds, name, last in sorted(failures)[-1:]:
+        text = f"still failing {format_duration(seconds)} after {name}; it recovered only after {last}"
+        yield Item(Mark.WARNING, text)
 
 
 def _invariants(rows: Sequence[Record]) -> str:

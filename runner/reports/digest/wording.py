@@ -29,7 +29,8 @@ NOUNS = {
 
 def words(condition: str) -> Words:
     """Return the words for a condition that is given in the scenario's syntax."""
-    return _CONDITIONS.get(condition, Words(condition, condition))
+    name, separator, _ = condition.partition(": ")
+    return _CONDITIONS.get(condition) or _CONDITIONS.get(f"{name}{separator}*", Words(condition, condition))
 
 
 def joined(texts: Iterable[str], conjunction: str = "and") -> str:

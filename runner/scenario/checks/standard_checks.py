@@ -69,9 +69,10 @@ def standard_checks(scenario: Scenario) -> StandardChecks:
             yield Expectation(name, that=All(tuple(parts)), standard=True, waivers=tuple(own), **fields)
 
     healthy = [check for check in left if STANDARD[check.predicate.name].when == "recovery"]
+    steady = [check for check in healthy if not STANDARD[check.predicate.name].is_learned]
     steady_s, within = Duration(_steady_within_s(scenario)), Duration(deadline.seconds)
     expectations = [
-        *expectation(STEADY, healthy, phase="before", of="faults", within=steady_s),
+        *expectation(STEADY, steady, phase="before", of="faults", within=steady_s),
         *expectation(
             RECOVERY, healthy, phase="after", of="faults", within=within, hold=Duration(RECOVERY_HOLD_S)
         ),

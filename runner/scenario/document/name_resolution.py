@@ -344,8 +344,6 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
         known_facts = sorted({*context.facts, *builtin_types(context.facts)})
         hint = spelling_hint(fact, known_facts) or f" (available: {', '.join(known_facts)})"
         if remedy := context.withdrawn_facts.get(fact):
-            if context.plugins.is_resolved:
-                return  # the stored run has recorded the fact
             hint = f": {remedy}"
         context.report.add(mention.loc, f"no observer provides the fact '{fact}'{hint}")
         return

@@ -93,6 +93,8 @@ def read_observe(
         for index, queries in enumerate(parsed):
             _check_fact_parameters(queries or (), earlier, item_loc(index), context)
             earlier += queries or ()
+    if context.format == 1 and lacks_verification(all_queries):
+        all_queries = tuple(map(_with_verified_head, all_queries))
     context.graphs |= graphs_of(all_queries)
     if all_are_valid and all_queries and all_queries[0].is_derived:
         text = (
@@ -105,6 +107,18 @@ def read_observe(
     if not context.plugins.is_resolved:
         _check_one_chain(items, loc, context)
     return all_queries if parsed and all_are_valid else None
+
+
+def lacks_verification(queries: Sequence[Observe]) -> bool:
+    """Return whether Spacemesh is observed only through its API, which does not show the verified layer."""
+    others = [query for query in queries if query.preset not in _WITHDRAWN_FACTS]
+    return len(others) < len(queries) and "verified" not in facts_of(others)
+
+
+def _with_verified_head(query: Observe) -> Observe:
+    """Keep the released meaning of ``verified``."""
+    has_head = query.preset in _WITHDRAWN_FACTS and "head" in query.facts
+    return replace(query, facts={**query.facts, "verified": query.facts["head"]}) if has_head else query
 
 
 def _with_layer(

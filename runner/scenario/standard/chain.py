@@ -8,18 +8,22 @@ from functools import partial
 from faults.fields import Duration
 from runner.predicates.chain.chain_safety import NeverBack, NoConflict
 from runner.predicates.chain.progress import Progress
-from runner.predicates.standard import KeepsUp
+from runner.predicates.standard.chain_survival import KeepsChain
+from runner.predicates.standard.recovery import KeepsUp
 from runner.records.standard_checks import Derived, NotChecked
+from runner.scenario.checks.waivers import waivers_of
 from runner.scenario.model import Named, Network, Observe, Scenario
 from runner.scenario.observers.observe import facts_of, points_in
 from runner.scenario.standard.conditions import (
     Condition,
     declared_facts,
     has_peers,
+    named,
     on_fact,
     queries_by_group,
     stood_still,
 )
+from runner.scenario.standard.deadline import deadline_of
 
 
 def agree(scenario: Scenario) -> Iterator[Condition]:
@@ -96,3 +100,21 @@ def _durable_facts(queries: tuple[Observe, ...]) -> frozenset[str]:
         if is_durable and "finalized" not in declared_facts(queries)
         else frozenset()
     )
+
+
+def keeps_chain(scenario: Scenario) -> Iterator[Condition]:
+    """Stand in for ``never_back`` where no block is final, if some step restarts nodes."""
+    waived_by = {
+        one.source
+        for one in waivers_of(scenario)
+        if one.check == "never_back" and not (one.steps or one.nodes)
+    }
+    reported = (
+        *on_fact(scenario, Progress, "finalized"),
+        *on_fact(scenario, Progress, "height", _durable_facts),
+    )
+    is_final = any(isinstance(one, Named) for one in reported) and not waived_by
+    has_height = any(isinstance(one, Named) for one in on_fact(scenario, Progress, "height"))
+    restarts = any(step.fault.claims() & {"down", "restarted", "version"} for step in scenario.timeline)
+    if has_height and restarts and not is_final and waived_by.isdisjoint({"scenario", "network"}):
+        yield named(KeepsChain(deadline=Duration(deadline_of(scenario).seconds)))

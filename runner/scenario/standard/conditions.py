@@ -8,7 +8,7 @@ from typing import Any
 from runner.predicates.chain.chain_safety import NeverBack, NoConflict
 from runner.predicates.chain.progress import Progress
 from runner.predicates.predicate import Predicate
-from runner.predicates.standard import KeepsUp
+from runner.predicates.standard.recovery import KeepsUp
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Named, Network, Observe, Scenario

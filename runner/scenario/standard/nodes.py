@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from runner.predicates.connections.graph import Connected
-from runner.predicates.processes.crash import NoCrash
-from runner.predicates.standard import RunningUp
+from runner.predicates.standard.panics import NoCrashOrPanic
+from runner.predicates.standard.recovery import RunningUp
 from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Scenario
+from runner.scenario.observers.observe import protocols_of
 from runner.scenario.standard.conditions import (
     Condition,
     has_peers,
@@ -32,4 +33,8 @@ def no_crash(scenario: Scenario) -> Iterator[Condition]:
     """Watch the helpers too."""
     groups = scenario.network.groups
     has_helpers = any(group.helper for group in groups)
-    yield named(NoCrash(of=tuple(group.name for group in groups) if has_helpers else None))
+    protocols = protocols_of(scenario.network.observe, groups).values()
+    fatal = tuple(dict.fromkeys(line for protocol in protocols for line in protocol.fatal))
+    yield named(
+        NoCrashOrPanic(fatal=fatal, of=tuple(group.name for group in groups) if has_helpers else None)
+    )

@@ -8,7 +8,8 @@ from faults.fields import Duration
 from runner.predicates.chain.progress import Progress
 from runner.predicates.service.linearizable import Linearizable
 from runner.predicates.service.workload import NoStaleRead, NothingLost, NothingTwice
-from runner.predicates.standard import AvailableInFaults, EachServes
+from runner.predicates.standard.availability import AvailableInFaults
+from runner.predicates.standard.recovery import EachServes
 from runner.records.standard_checks import NotChecked
 from runner.scenario.checks.waivers import is_lasting, remaining, waivers_of
 from runner.scenario.model import Named, Scenario

@@ -176,6 +176,18 @@ def went_back(s: Simulation) -> bool:
     return bool(s.backs)
 
 
+def unsynced(s: Simulation) -> bool:
+    return not all(one["synced"] for one in facts(s))
+
+
+def panicked(s: Simulation) -> bool:
+    return any("panicked" in text for machine in s.machines.values() for _, text in machine.log)
+
+
+def one_down(s: Simulation) -> None:
+    s.kill("v9")
+
+
 SHOWN = {
     "accepts-before-storing": (paid_and_restarted, lost),
     "accepts-the-future": (clocks, logged_future),
@@ -189,13 +201,16 @@ SHOWN = {
     "finalizes-without-quorum": (halves, conflict),
     "forgets-peers": (halves, parted),
     "forks-for-ever": (halves, heads_differ),
+    "halts-late": (one_down, finality_stalls),
     "hangs-after-heal": (halves, silent),
     "keeps-skewed-clock": (clocks, degrees_fell),
     "loses-its-disk": (restart(slice(0, 9)), went_back),
     "loses-transactions": (paid_in_halves, lost),
     "never-syncs": (alone, heads_differ),
+    "panics-in-a-thread": (halves, panicked),
     "refuses-newer": (upgrade, finality_stalls),
     "stalls-when-paused": (pause, finality_stalls),
+    "stays-unsynced": (restart(slice(0, 2)), unsynced),
     "trusts-the-boot-node": (boot_node_down, parted),
 }
 

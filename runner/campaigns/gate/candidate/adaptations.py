@@ -17,6 +17,7 @@ from runner.scenario.checks.standard_checks import RECOVERY
 from runner.scenario.checks.waivers import conditions
 from runner.scenario.observers.observe import facts_of, queries_of
 from runner.scenario.standard.conditions import declared_blocks
+from runner.scenario.standard.voting_power import POWER, power_facts
 
 Adaptation = Literal[
     "leader", "groups", "relay", "mixed", "disk", "resync", "containers", "membership", "epoch", "pace"
@@ -93,6 +94,8 @@ def _membership(draft: Draft) -> None:
             del step["kill"]
             declared = draft.raw_network["operations"][name]
             targets = {key: declared[key] for key in Targets.model_fields if key in declared}
+            for fact in set(map(power_facts(draft.base).get, voting)) & set(POWER):
+                targets.setdefault("where", f"{fact} > 0")
             step["request"] = {"operation": name, "of": voting, "pick": "any 1", **targets}
             return
     raise Unsupported("no entry of 'operations' removes a validator and has an 'undo'")

@@ -99,9 +99,8 @@ class Draft:
         sides = partition.get("sides") if isinstance(partition, dict) else None
         spared = [f"{name}.{next(iter(sides))}" if isinstance(sides, dict) else name]
         voting = list(dict.fromkeys(node.group for node in voters))
-        spared += [node.name for node in nodes_of(self.network) if not (node.stake or node.helper)]
         kind = "kill" if "kill" in step else "pause" if "pause" in step else "isolate"
-        targets = {"of": voting, "but": spared, "pick": f"any {count}"}
+        targets = {"of": voting, "but": spared, "pick": "any f"}
         yield {"for": "1.5 failovers", kind: targets, "name": f"{name}-others"}
 
     @property

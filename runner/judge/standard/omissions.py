@@ -1,0 +1,101 @@
+"""What a run's standard checks passed without showing it. A held verdict says so, instead of claiming it."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
+
+from faults.node_references import IDENTITY_FACTS
+from runner.judge.findings.finding import Answer
+from runner.judge.signals.expressions import required_facts
+from runner.judge.signals.sample_results import SampleResult
+from runner.judge.state.index import JournalIndex
+from runner.judge.windows.window import Window
+from runner.observers.fact_parameters import facts_in
+from runner.records.checks import STANDARD
+from runner.records.standard_checks import NotChecked
+from runner.scenario.checks.standard_checks import StandardChecks
+from runner.scenario.checks.waivers import conditions
+from runner.scenario.model import Scenario
+from runner.scenario.observers.observe import facts_of, lacks_verification
+from runner.scenario.standard.conditions import queries_by_group
+from runner.scenario.standard.voting_power import power_facts
+
+
+def of_passes(windows: Iterable[Window], index: JournalIndex) -> Iterator[tuple[str, NotChecked]]:
+    """Yield each omission with its result's name. One that names the check itself replaces the pass."""
+    by_check: dict[str, list[Window]] = {}
+    for window in (one for one in windows if one.expectation.standard and one.phase == "always"):
+        by_check.setdefault(conditions(window.expectation)[0].predicate.name, []).append(window)
+    for check, own in by_check.items():
+        samples = [one for window in own for one in window.joint_track.sample_results]
+        omissions = Counter(one for window in own for one in window.omissions)
+        # A waiver splits the window, and a test in any part is enough.
+        found = [one for one, count in omissions.items() if one.cause != "unexamined" or count == len(own)]
+        if check in _OF_SAMPLES:
+            found += filter(None, [_OF_SAMPLES[check](samples, index)])
+        yield from ((STANDARD[check].result, one) for one in found)
+
+
+def _of_availability(samples: Sequence[SampleResult], index: JournalIndex) -> NotChecked | None:
+    passes = [one.finding for one in samples if one.answer is Answer.HELD]
+    if excused := [one for one in passes if one.outages]:
+        return NotChecked("available", max(excused, key=lambda one: one.outages.total).reason, "impaired")
+    outages = [
+        one.failing_period
+        for one, following in pairwise([*passes, None])
+        if one
+        and one.failing_period
+        and not (following and (following.failing_period or following.confirmed))
+    ]
+    if outages:
+        start, end = max(outages, key=lambda outage: outage[1] - outage[0])
+        fault = max(
+            (one for one in index.occurrences.values() if one.start <= end), key=lambda one: one.start
+        )
+        reason = (
+            f"not shown, because the quorum did no work in the last {end - start:.0f} s of '{fault.name}'; "
+            "give that step 'for: 1.5 failovers'"
+        )
+        return NotChecked("available", reason, "open_outage")
+    if any(one.confirmed for one in passes):
+        return None
+    return NotChecked("available", "no fault left a quorum for long enough to see it work", "unexamined")
+
+
+def _of_proposals(samples: Sequence[SampleResult], index: JournalIndex) -> NotChecked | None:
+    last = next(
+        (one.finding for one in reversed(samples) if one.finding.confirmed or one.finding.distance), None
+    )
+    if last and last.confirmed:
+        return None
+    return NotChecked(
+        "proposes", last.reason if last else "no proposer owed a block after a fault", "unexamined"
+    )
+
+
+_OF_SAMPLES = {"available": _of_availability, "proposes": _of_proposals}
+
+
+def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChecked]:
+    """Yield the facts of the file's own queries that no check reads, directly or through another fact."""
+    queries = [query for own in queries_by_group(scenario.network).values() for query in own]
+    used = {*required_facts(scenario), *IDENTITY_FACTS, "version", *power_facts(scenario).values()}
+    used |= {one.fact for one in checks.not_checked} | {one.fact for one in checks.waivers}
+    for query in queries:
+        used.update(facts_in([query.http, query.prometheus, query.sent, query.params, query.command]))
+        used.update(re.findall(r"\w+", str([*query.facts.values()])) if query.is_derived else ())
+    for fact in sorted(facts_of(query for query in queries if not query.preset) - used):
+        yield NotChecked("facts", "declared, but no standard check or 'expect' uses it", "unused", fact)
+
+
+def verification(scenario: Scenario) -> Iterator[NotChecked]:
+    """Say that Spacemesh's API does not show which layers are verified."""
+    is_claimed = scenario.standard or "verified" in required_facts(scenario)
+    if is_claimed and any(map(lacks_verification, queries_by_group(scenario.network).values())):
+        alias = "" if scenario.standard else "'verified' is only another name for 'head'; "
+        yield NotChecked(
+            "verification", f"{alias}add the preset 'spacemesh-metrics' to 'observe'", fact="verified"
+        )

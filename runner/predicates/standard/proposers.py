@@ -1,0 +1,95 @@
+"""Whether the validators that took turns before the faults do so again."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from math import inf, prod
+
+from faults.fields import DurationField
+from runner.judge.decision import duties
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Coverage, Evidence, Needs
+from runner.judge.findings.share import names
+from runner.judge.observed.proposals import Proposal, unbroken_turns
+from runner.predicates.node_predicate import FactField, NodePredicate
+from runner.records.cause import Cause
+
+MISSED_ROUNDS = 4
+BY_CHANCE = 1e-4
+PATIENCE_S = 60.0
+"""How long a run waits beyond the deadline for enough turns to tell bad luck from a silent validator."""
+
+
+def blocks_since(view: View, fact: str, per: str, since: float) -> list[Proposal]:
+    """Record the view's sample, and return the blocks from a time on."""
+    view.memory.proposals.record(view.now, fact, per, {node.name: node.address for node in view.roster.nodes})
+    return view.memory.proposals.since(since)
+
+
+class ProposesAgain(NodePredicate):
+    """Fails once the deadline has passed, and a former proposer has missed more turns than chance explains.
+
+    The wait for a turn is no recovery time, so this is not a condition of the recovery. A pass is
+    ``confirmed`` once all have proposed since the last fault, and has a ``failing_period`` while the run
+    should wait for that.
+    """
+
+    name = "proposes"
+    proposer: FactField
+    per: FactField
+    turns: Mapping[str, int]
+    round_robin: bool
+    deadline: DurationField
+
+    def needs(self) -> Needs:
+        """Need no particular node, because any reports the blocks of all."""
+        return Needs()
+
+    def examine(self, view: View) -> Evidence:
+        """Look for each former proposer in the blocks since the last fault."""
+        now, since = view.now.t, duties.undisturbed_since(view)
+        blocks = blocks_since(view, self.proposer, self.per, since)
+        passed = Evidence(
+            summary="every former proposer proposed again", coverage=(Coverage("proposers", 1),)
+        )
+        seen, owing = {block.proposer for block in blocks}, self._owing(view) if since < inf else set()
+        if not (missing := sorted(owing - seen)):
+            return replace(passed, confirmed=since if owing else None)
+        due = since + self.deadline.seconds(view.units)
+        is_another_set = not (seen & owing) or len(seen - self.turns.keys()) >= len(missing)
+        # Polls that skip blocks can skip the same proposer in every round.
+        missed = sum(len(one) for one in unbroken_turns(blocks) if len(one) >= len(self.turns))
+        silent = [one for one in missing if self._is_overdue(view, one, missed)]
+        if silent and now > due and not is_another_set:
+            text = f"{names(silent)} proposed before the faults, "
+            text += f"but none of {len(blocks)} blocks since {view.at(since)}"
+            nodes = tuple(node for node in silent if node in view.roster.names)
+            return Evidence(counterexample=text, causes=(Cause(nodes=nodes),))
+        waits = now < due + (PATIENCE_S if missed and not is_another_set else 0.0)
+        summary = f"no block of {names(missing)} was seen after {view.at(since)}, which may be chance"
+        return replace(
+            passed,
+            summary=summary,
+            distance=float(len(missing)),
+            failing_period=(since, now) if waits else None,
+        )
+
+    def _owing(self, view: View) -> set[str]:
+        present = set(self.judged(view)) - duties.without_vote(view)
+        unnamed = self.turns.keys() - view.roster.names  # any excused node may be one of these
+        return present & self.turns.keys() | (unnamed if present.issuperset(view.roster.members) else set())
+
+    def _is_overdue(self, view: View, proposer: str, missed: int) -> bool:
+        stakes = {node.name: node.stake for node in view.roster.nodes}
+        if any(
+            stake != stakes[node] for node, stake in view.memory.changed_stakes(view.now.t).items() if stake
+        ):
+            return False
+        if self.round_robin:
+            return missed >= MISSED_ROUNDS * len(self.turns)
+        own, total = self.turns[proposer], sum(self.turns.values())
+        if proposer in stakes and len(set(stakes.values()) - {0}) > 1:
+            return (1 - min(own / total, stakes[proposer] / sum(stakes.values()))) ** missed < BY_CHANCE
+        # The probability, whatever its share, that all its turns came before the faults (Fisher's test).
+        return prod((total - n) / (total + missed - n) for n in range(own)) < 10 * BY_CHANCE

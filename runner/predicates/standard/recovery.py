@@ -1,0 +1,76 @@
+"""The conditions that a network must meet before its faults, and after each."""
+
+from __future__ import annotations
+
+from math import ceil
+
+from runner.judge.decision import time_alignment
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Evidence, Gap, NodeEvidence, Observed
+from runner.judge.findings.share import names
+from runner.judge.observed.visibility import RESOLUTION_S
+from runner.predicates.chain.chain_safety import Agree
+from runner.predicates.processes.up import Up
+from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
+from runner.predicates.service.serves import Serves, evaluation_time
+from runner.predicates.service.workload import MIN_REQUESTS, recent_s
+from runner.predicates.service.workload_coverage import unacknowledged_remedy
+from runner.workload.history import WorkloadHistory, tally
+
+
+class RunningUp(Up):
+    """``up`` for those of the targets that should be running, even if ``but`` selects them."""
+
+    def examine(self, view: View) -> Evidence:
+        """Leave out the targets that a fault has stopped."""
+        stopped = (node for node in view.targets(self) if not view.is_running(node))
+        return Up.examine(self.model_copy(update={"but": (*(self.but or ()), *stopped)}), view)
+
+
+class KeepsUp(Agree):
+    """``agree`` whose ``lag`` is at least what the chain has gained within the resolution."""
+
+    def examine(self, view: View) -> Evidence:
+        """Compare the targets with the present lag."""
+        estimator = view.memory.interval_estimators.get(self.per or self.fact)
+        since = view.now.t - RESOLUTION_S - time_alignment.max_age_s(view.memory, self.fact)
+        gain = sum(gain for t, gain in estimator.rises if t > since) if estimator else 0
+        return Agree.examine(
+            self.model_copy(update={"lag": max(1 if self.lag is None else self.lag, ceil(gain))}), view
+        )
+
+
+class EachServes(Serves):
+    """``serves`` whose steady state allows read-only replicas: nodes that reject every request."""
+
+    allows_replicas = True
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Before the faults, require some acknowledgements. Later, compare each node with that time."""
+        recipients = [node for node in view.judged(self) if node in load.streams]
+        if view.phase != "before" or not recipients:
+            return super().examine_load(load, view)
+        now = evaluation_time(load, recipients, view)
+        start = max(load.started_at, now - _examined_s(load, recipients))
+        recent = {node: tally([(load.streams[node], start, now)]) for node in recipients}
+        due = [requests.due for requests in recent.values()]
+        if sum(due) < MIN_REQUESTS or min(due) < MIN_NODE_REQUESTS:
+            return Evidence(pending=Gap("too few requests were due yet", "increase the workload's 'rate'"))
+        if not any(requests.acknowledged for requests in recent.values()):
+            return Evidence(counterexample=f"no node acknowledges a request; {unacknowledged_remedy(load)}")
+        nodes: dict[str, NodeEvidence] = {
+            node: (Observed.MATCH, "responds to requests")
+            if requests.acknowledged or requests.rejected == requests.due
+            else (Observed.MISMATCH, "responds to no request")
+            for node, requests in recent.items()
+        }
+        read_only = [node for node, requests in recent.items() if not requests.acknowledged]
+        note = f"{names(read_only)} rejected every request of {load.name}, which counts as read-only"
+        return Evidence(summary="requests are served", nodes=nodes, caveats=(note,) if read_only else ())
+
+    def _steady_s(self, load: WorkloadHistory, recipients: list[str], view: View) -> float:
+        return max(view.lately_s, _examined_s(load, recipients))
+
+
+def _examined_s(load: WorkloadHistory, recipients: list[str]) -> float:
+    return max(recent_s(load, len(recipients)), (MIN_NODE_REQUESTS + 1) * load.every, RESOLUTION_S)

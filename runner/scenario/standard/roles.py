@@ -1,0 +1,65 @@
+"""The standard checks that a node takes part as it did before the faults."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from faults.fields import Duration
+from runner.predicates.standard.health import Healthy, wanted
+from runner.predicates.standard.proposers import ProposesAgain
+from runner.records.standard_checks import NotChecked
+from runner.scenario.model import Network, Scenario
+from runner.scenario.observers.observe import facts_of, points_in
+from runner.scenario.standard.conditions import Condition, has_peers, named, queries_by_group
+from runner.scenario.standard.deadline import deadline_of
+
+
+def health_facts(network: Network) -> dict[str, list[str]]:
+    """Return each health fact with the groups that declare it."""
+    groups: dict[str, list[str]] = {}
+    for group, queries in queries_by_group(network).items():
+        for fact in sorted(facts_of(queries) - points_in(queries)):
+            if wanted(fact) is not None:
+                groups.setdefault(fact, []).append(group)
+    return groups
+
+
+def healthy(scenario: Scenario) -> Iterator[Condition]:
+    """Require each health fact of the nodes that had it in order."""
+    exceptions, group_count = scenario.derived.healthy, len(queries_by_group(scenario.network))
+    for fact, groups in health_facts(scenario.network).items():
+        if exceptions is None or fact in exceptions:
+            but = tuple(exceptions[fact]) if exceptions else ()
+            yield named(
+                Healthy(fact=fact, of=tuple(groups) if len(groups) < group_count else None, but=but or None)
+            )
+        else:
+            yield NotChecked("healthy", f"the steady state did not show '{fact}' in order", fact=fact)
+
+
+def proposer_facts(network: Network) -> tuple[str, str] | None:
+    """Return the fact that names a block's proposer, and the fact of the same query that has its height."""
+    queries = [query for own in queries_by_group(network).values() for query in own]
+    for fact in ("block_proposer", "proposer"):
+        for query in (query for query in queries if fact in facts_of([query])):
+            heights = (one for one in ("head", "height", "finalized") if one in facts_of([query]))
+            if per := fact if fact in points_in([query]) else next(heights, ""):
+                return fact, per
+    return None
+
+
+def proposes(scenario: Scenario) -> Iterator[Condition]:
+    """Require further blocks of the proposers that took turns in the steady state."""
+    derived, facts = scenario.derived, proposer_facts(scenario.network)
+    if not (facts and has_peers(scenario.network)):
+        return
+    if derived.turns == {} or derived.idle:
+        yield NotChecked(
+            "proposes", "the steady state showed no small set of proposers that take turns", fact=facts[0]
+        )
+        return
+    deadline = Duration(deadline_of(scenario).seconds)
+    turns, (fact, per) = derived.turns or {}, facts
+    yield named(
+        ProposesAgain(proposer=fact, per=per, turns=turns, round_robin=derived.round_robin, deadline=deadline)
+    )

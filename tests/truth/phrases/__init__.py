@@ -1,0 +1,1 @@
+"""Compares each phrase of a held verdict with what happened."""
