@@ -83,6 +83,7 @@ class Hosts:
         """Nodes whose response is outstanding."""
         self.blind = False
         self.halts_at = float("inf")
+        self.resumes_at = float("inf")
         self.hello = {"now": clock.to_monotonic(0.0), "pid": 1}
         self.capabilities = {"here": dict.fromkeys(CAN, True)}
         self._generation = -1
@@ -154,7 +155,8 @@ class Hosts:
         self.clock.at(self.clock.t + EVERY_S, self._sample)
         if self.blind:
             return
-        now, height = self.clock.to_monotonic(self.clock.t), int(min(self.clock.t, self.halts_at))
+        now, is_halted = self.clock.to_monotonic(self.clock.t), self.halts_at < self.clock.t < self.resumes_at
+        height = int(self.halts_at if is_halted else self.clock.t)
         point = [height, f"block {height}"]
         body = json.dumps(
             {"height": height, "head": point, "finalized": point, "recent": [point], "clock": now}

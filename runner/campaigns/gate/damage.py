@@ -78,11 +78,19 @@ def liveness(results: Sequence[Result]) -> Rule:
 
 
 def to_json(results: Sequence[Result]) -> dict[str, Any]:
-    """Return each distinct waiver and unchecked item once, with the series that have it."""
+    """Return each distinct waiver and unchecked item once, with the series that have it.
+
+    A check that only some of the scenarios put to the test is no gap in the gate.
+    """
+    omitted = [{one.check for one in result.not_checked} for result in results if result.counts]
     return {
         "waivers": _merged((one, result) for result in results for one in result.waivers),
         "not_checked": _merged(
-            (one, result) for result in results if result.counts for one in result.not_checked
+            (one, result)
+            for result in results
+            if result.counts
+            for one in result.not_checked
+            if one.cause != "unexamined" or all(one.check in checks for checks in omitted)
         ),
     }
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from math import inf
@@ -52,7 +53,7 @@ class Blackout(NamedTuple):
 
         A healthy node may also start low, and replay its log. Its blocks keep their hashes, and come fast.
         """
-        heights, start, end = list(self.heights.values()), self.start, self.end
+        heights, start, end = {id(one): one for one in self.heights.values()}.values(), self.start, self.end
         falls = [
             next((pair for pair in _reports(one, start, end) if pair[1] < self.owed), None) for one in heights
         ]
@@ -107,6 +108,16 @@ def blackouts(view: View) -> Iterator[Blackout]:
                 yield blackout
 
 
+def is_steady(view: View) -> bool:
+    """Return whether no height has ever fallen, and no block was ever replaced."""
+    for memory in view.memory.with_layers():
+        if ledger := memory.ledgers.get("head"):
+            ledger.flush()
+        if memory.decreases.get("height") or (ledger and ledger.forked):
+            return False
+    return True
+
+
 def _all_down(view: View, nodes: Iterable[str]) -> Spans:
     """Return the periods so far in which no node had a process that could have kept the chain in memory."""
     states, down = view.memory.states, Spans([(-inf, view.now.t)])
@@ -120,8 +131,9 @@ def _all_down(view: View, nodes: Iterable[str]) -> Spans:
 
 
 def _reports(series: Series[float], start: float, end: float) -> Iterator[tuple[float, float]]:
-    reports = zip(series.times, series.values, strict=True)
-    return ((t, value) for t, value in reports if start <= t <= end and value is not None)
+    period = slice(bisect_left(series.times, start), bisect_right(series.times, end))
+    reports = zip(series.times[period], series.values[period], strict=True)
+    return ((t, value) for t, value in reports if value is not None)
 
 
 def _reached(heights: Iterable[Series[float]], height: float, start: float, end: float) -> float:

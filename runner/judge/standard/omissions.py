@@ -62,7 +62,7 @@ def _of_availability(samples: Sequence[SampleResult], index: JournalIndex) -> No
         return NotChecked("available", reason, "open_outage")
     if any(one.confirmed for one in passes):
         return None
-    return NotChecked("available", "no fault left a quorum for long enough to see it work", "unexamined")
+    return NotChecked("available", "no fault left a quorum for long enough", "unexamined")
 
 
 def _of_proposals(samples: Sequence[SampleResult], index: JournalIndex) -> NotChecked | None:
@@ -88,7 +88,7 @@ def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChec
         used.update(facts_in([query.http, query.prometheus, query.sent, query.params, query.command]))
         used.update(re.findall(r"\w+", str([*query.facts.values()])) if query.is_derived else ())
     for fact in sorted(facts_of(query for query in queries if not query.preset) - used):
-        yield NotChecked("facts", "declared, but no standard check or 'expect' uses it", "unused", fact)
+        yield NotChecked("facts", "add an 'expect' if it matters", "unused", fact)
 
 
 def verification(scenario: Scenario) -> Iterator[NotChecked]:

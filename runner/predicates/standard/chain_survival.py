@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from faults.fields import DurationField
-from runner.judge.decision.blackouts import blackouts
+from runner.judge.decision.blackouts import blackouts, is_steady
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.predicate import Predicate
 from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked
+
+UNTESTED = NotChecked("keeps_chain", "no step restarted all nodes of the chain", "unexamined")
 
 
 class KeepsChain(Predicate):
@@ -24,6 +26,10 @@ class KeepsChain(Predicate):
     def needs(self) -> Needs:
         """Return the observations needed; a lost host cannot replace blocks."""
         return Needs(when_idle="neither")
+
+    def is_clean(self, view: View) -> bool:
+        """Check that nothing was ever taken back."""
+        return is_steady(view)
 
     def examine(self, view: View) -> Evidence:
         """Find the first restart after which the blocks were gone."""
@@ -51,4 +57,4 @@ class KeepsChain(Predicate):
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Say so if no step put the disks to the test."""
         if not any(blackouts(view)):
-            yield NotChecked(self.name, "no step restarted all nodes of a grown chain", "unexamined")
+            yield UNTESTED

@@ -8,7 +8,7 @@ from functools import partial
 from faults.fields import Duration
 from runner.predicates.chain.chain_safety import NeverBack, NoConflict
 from runner.predicates.chain.progress import Progress
-from runner.predicates.standard.chain_survival import KeepsChain
+from runner.predicates.standard.chain_survival import UNTESTED, KeepsChain
 from runner.predicates.standard.recovery import KeepsUp
 from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.waivers import waivers_of
@@ -103,7 +103,7 @@ def _durable_facts(queries: tuple[Observe, ...]) -> frozenset[str]:
 
 
 def keeps_chain(scenario: Scenario) -> Iterator[Condition]:
-    """Stand in for ``never_back`` where no block is final, if some step restarts nodes."""
+    """Stand in for ``never_back`` where no block is final."""
     waived_by = {
         one.source
         for one in waivers_of(scenario)
@@ -116,5 +116,5 @@ def keeps_chain(scenario: Scenario) -> Iterator[Condition]:
     is_final = any(isinstance(one, Named) for one in reported) and not waived_by
     has_height = any(isinstance(one, Named) for one in on_fact(scenario, Progress, "height"))
     restarts = any(step.fault.claims() & {"down", "restarted", "version"} for step in scenario.timeline)
-    if has_height and restarts and not is_final and waived_by.isdisjoint({"scenario", "network"}):
-        yield named(KeepsChain(deadline=Duration(deadline_of(scenario).seconds)))
+    if has_height and not is_final and waived_by.isdisjoint({"scenario", "network"}):
+        yield named(KeepsChain(deadline=Duration(deadline_of(scenario).seconds))) if restarts else UNTESTED

@@ -174,3 +174,18 @@ def test_a_sample_from_just_before_the_restart_does_not_disprove_the_pause():
     journal.add("exited", 14.9, node="n1", pid=5, code=None, expected=False)
     journal.add("started", 16.1, node="n1", pid=6, why="supervisor")
     assert judge(loaded(), journal.events()).faults[0].effective
+
+
+def test_a_finished_upgrade_explains_no_failed_probe():
+    journal = Journal(World(list(names(4))), until=30.0)
+    journal.step(
+        "upgrade", "upgrade", 6.0, 6.0, claims=("version",), targets=["n1"], spans=[[6.0, None, None]]
+    )
+    journal.model(6.0, {"versions": {"n1": "v2"}})
+    journal.add("exited", 6.1, node="n1", pid=4, code=0, expected=True)
+    journal.add("started", 6.2, node="n1", pid=5, why="upgrade", version="v2")
+    journal.add("exited", 16.0, node="n1", pid=5, code=None, expected=False)
+    journal.add("probe_kill", 16.0, node="n1", probe="probe", failing_s=4.0, timeout_s=1.0, certain=True)
+    journal.add("started", 17.0, node="n1", pid=6, why="supervisor")
+    verdict = judge(loaded(), journal.events())
+    assert (verdict.verdict, verdict.faults[0].effective) == ("violated", True)

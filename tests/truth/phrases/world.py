@@ -23,7 +23,7 @@ class Script:
     step: str
     fault_s: float
     powers: tuple[int, ...]
-    facts: str
+    reports: str
     """``final``, ``head`` or ``height``: the most that the nodes report."""
     node: str
     """Where the defect shows. The steps on one node hit n1."""
@@ -120,9 +120,9 @@ class Script:
         final = self.height(node, self.heal) if self.defect == "no finality" and t > self.heal else height
         is_brief = self.heal + 4 < t < self.heal + 6
         final -= 5 * (self.shows("rollback", node, t) and is_brief)
-        if self.facts != "height":
+        if self.reports != "height":
             facts["head"] = [height, f"{era}{height}{self.shows('fork', node, t)}"]
-        if self.facts == "final":
+        if self.reports == "final":
             facts["finalized"] = [final, f"{final}{self.shows('conflict', node, t) and is_brief}"]
         return facts
 

@@ -260,3 +260,10 @@ def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial()
 def test_a_failure_is_compared_with_the_previous_version(mark, checks, damage, comparison):
     (failure,) = results("s", "-", failed_checks={"agree"}, damage=damage)
     assert compare(failure, *results("s", mark, failed_checks=checks)) == comparison
+
+
+def test_a_waiver_covers_the_steps_derived_from_its_own_but_no_others_with_its_prefix(tmp_path):
+    waiver = {"check": "never_back", "steps": "crash", "reason": "by design"}
+    scenarios = read(tmp_path, only(tmp_path, "crash-f"), waive=waiver).scenarios.values()
+    waived = {step for one in scenarios for own in standard_checks(one).waivers for step in own.steps}
+    assert waived == {"crash", "crash-others"}

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from runner.campaigns.gate import damage
 from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
@@ -91,3 +92,16 @@ def test_a_fault_that_leaves_a_quorum_lasts_long_enough_to_show_an_outage(tmp_pa
     network = network_file(tmp_path, {"count": 4}, recovery=recovery)
     scenario = load(STANDARD / f"{name}.yaml", network=str(network)).scenario
     assert scenario.timeline[0].lasting.seconds(scenario.network.units) > deadline_of(scenario).outage_s + 2
+
+
+def test_a_halt_under_slow_links_counts_in_an_interrupted_trial():
+    halted = results("s", "?", first=2, not_checked=(NotChecked("available", "no new block", "impaired"),))
+    assert decide(gate("s", format=2), results("s", "+"), interrupted=halted).answer == "cannot tell"
+
+
+def test_a_check_that_one_scenario_examined_is_no_gap():
+    untested = results("s", "+", not_checked=(NotChecked("available", "no quorum", "unexamined"),))
+    assert [len(damage.to_json(one)["not_checked"]) for one in (untested, untested + results("t", "+"))] == [
+        1,
+        0,
+    ]
