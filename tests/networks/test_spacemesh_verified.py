@@ -2,12 +2,12 @@
 
 import pytest
 
+from runner.judge.standard.omissions import verification
 from runner.observers.prometheus import prometheus
 from runner.scenario import load
 from runner.scenario.observers.observe import preset
 
 pytestmark = pytest.mark.quick
-STORED = "resolved: {file: s.yaml, folder: /trial, home: /trial, parameters: {}}\n"
 METRICS = """# TYPE spacemesh_tortoise_state_layers gauge
 spacemesh_tortoise_state_layers{kind="evicted"} 0
 spacemesh_tortoise_state_layers{kind="last"} 56
@@ -21,15 +21,19 @@ def test_the_preset_reads_the_verified_layer_from_a_real_response():
     assert prometheus("/metrics", 1, query.facts).reading(METRICS).facts == {"verified": 54, "finalized": 54}
 
 
-def scenario(observe, condition):
+def scenario(observe, condition, version=2):
     network = f"{{driver: local, nodes: {{count: 2, run: [x]}}, observe: {observe}}}"
-    return f"seatrial: 1\nnetwork: {network}\nexpect: [{{always: {condition}}}]\n"
+    return f"seatrial: {version}\nnetwork: {network}\nexpect: [{{always: {condition}}}]\n"
 
 
 @pytest.mark.parametrize("api", ["spacemesh", "spacemesh-grpc"])
 @pytest.mark.parametrize("condition", ["{progress: verified}", "{agree: verified}", "verified > 3"])
-def test_verified_needs_the_metrics_except_in_a_stored_run(api, condition):
+def test_verified_needs_the_metrics_in_format_2(api, condition):
     (problem,) = load(scenario(api, condition)).problems
     assert "spacemesh-metrics" in str(problem)
     assert not load(scenario(f"[{api}, spacemesh-metrics]", condition)).problems
-    assert not load(scenario(api, condition) + STORED).problems
+
+
+@pytest.mark.parametrize(("observe", "gaps"), [("spacemesh", 1), ("[spacemesh, spacemesh-metrics]", 0)])
+def test_format_1_keeps_verified_and_says_if_that_checks_no_verification(observe, gaps):
+    assert len(list(verification(load(scenario(observe, "{agree: verified}", 1)).scenario))) == gaps

@@ -10,6 +10,7 @@ from runner.reports.digest import wording
 from tests.truth.phrases.recording import events_of, journal_of, scenario_of
 from tests.truth.phrases.world import DEFECTS, LIMIT_S, Script
 
+pytestmark = pytest.mark.long
 ROUNDS = int(os.environ.get("SEATRIAL_PHRASE_ROUNDS", "2"))
 HEALTHY = range(0, 5 * ROUNDS * len(DEFECTS), len(DEFECTS))
 
@@ -17,7 +18,7 @@ HEALTHY = range(0, 5 * ROUNDS * len(DEFECTS), len(DEFECTS))
 @cache
 def verdict_of(script):
     scenario = scenario_of(script)
-    return judge(scenario, events_of(scenario, journal_of(script), script.node, script.log))
+    return judge(scenario, events_of(scenario, journal_of(script), script.node, script.log), stages=False)
 
 
 def phrases(verdict):

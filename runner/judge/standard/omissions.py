@@ -9,6 +9,8 @@ from itertools import pairwise
 
 from faults.node_references import IDENTITY_FACTS
 from runner.judge.findings.finding import Answer
+from runner.judge.findings.spans import Spans
+from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.signals.expressions import required_facts
 from runner.judge.signals.sample_results import SampleResult
 from runner.judge.state.index import JournalIndex
@@ -43,17 +45,21 @@ def _of_availability(samples: Sequence[SampleResult], index: JournalIndex) -> No
     passes = [one.finding for one in samples if one.answer is Answer.HELD]
     if excused := [one for one in passes if one.outages]:
         return NotChecked("available", max(excused, key=lambda one: one.outages.total).reason, "impaired")
-    outages = [
-        one.failing_period
-        for one, following in pairwise([*passes, None])
-        if one
-        and one.failing_period
-        and not (following and (following.failing_period or following.confirmed))
-    ]
+    heals = Spans(
+        (one.end, one.end) for one in index.occurrences.values() if one.end and not one.only_restarts
+    )
+    outages = []
+    for one, following in pairwise([*passes, None]):
+        if one and (outage := one.failing_period) and not (following and following.failing_period):
+            resumed = following.confirmed if following else None
+            # A heal may end the outage although another fault goes on.
+            if resumed is None or heals.overlapping(outage[0] + RESOLUTION_S, resumed):
+                outages.append(outage)
     if outages:
         start, end = max(outages, key=lambda outage: outage[1] - outage[0])
         fault = max(
-            (one for one in index.occurrences.values() if one.start <= end), key=lambda one: one.start
+            (one for one in index.occurrences.values() if one.start <= start + RESOLUTION_S),
+            key=lambda one: one.start,
         )
         reason = (
             f"not shown, because the quorum did no work in the last {end - start:.0f} s of '{fault.name}'; "

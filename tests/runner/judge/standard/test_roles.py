@@ -113,18 +113,13 @@ def test_only_a_crash_may_take_unflushed_blocks(step, lost, is_damage):
     assert failed(verdict) == ({"keeps_chain"} if is_damage else set())
 
 
-def test_an_unverified_fault_does_not_excuse_the_failure_that_it_interrupted():
-    results = {}
-    for since in (HEAL, HEAL + 8):
-        script = Script(defect="", **BASE)
-        journal = replace(journal_of(script), until=HEAL + 45)
-        journal.split(HEAL + 4, HEAL + 5, [["n2"], ["n1", "n3", "n4", "n5"]], "unseen", watched=False)
-        journal.world.facts = lambda t, node: (
-            "refused" if node == "n1" and t > since else script.report(t, node)
-        )  # noqa: B023
-        scenario = scenario_of(script)
-        results[since] = judge(scenario, events_of(scenario, journal)).verdict
-    assert results == {HEAL: "violated", HEAL + 8: "inconclusive"}
+@pytest.mark.parametrize(("since", "outcome"), [(HEAL, "violated"), (HEAL + 8, "inconclusive")])
+def test_an_unverified_fault_does_not_excuse_the_failure_that_it_interrupted(since, outcome):
+    script = Script(defect="", **BASE)
+    journal, scenario = replace(journal_of(script), until=HEAL + 45), scenario_of(script)
+    journal.split(HEAL + 4, HEAL + 5, [["n2"], ["n1", "n3", "n4", "n5"]], "unseen", watched=False)
+    journal.world.facts = lambda t, node: "refused" if node == "n1" and t > since else script.report(t, node)
+    assert judge(scenario, events_of(scenario, journal)).verdict == outcome
 
 
 def cometbft(*groups, pick="f"):
