@@ -45,7 +45,7 @@ from runner.engine.stop_signals import Stop
 from runner.engine.stop_wait import awaiting_stops
 from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
-from runner.judge.findings.share import grouped
+from runner.judge.findings.share import names
 from runner.judge.live.live_judge import LiveJudge
 from runner.networks.agents.link import LinkError
 from runner.networks.deploy.driver import DeployedDriver
@@ -506,7 +506,7 @@ class LiveRun:
             self._plan = planner.with_stakes(self._plan, derived.stakes)
             self.scheduler.set_plan(planner.with_stakes(self.scheduler.plan, derived.stakes))
             self.reachability.watch(self.scheduler.plan)
-            powers = grouped({node: f"{stake:.15g}" for node, stake in derived.stakes.items()})
+            powers = names([f"{node} {stake:.15g}" for node, stake in derived.stakes.items()], 12)
             emit(self.write, ProgressEvent, text=f"the quorum follows the reported voting power: {powers}")
         self._plan = planner.again(replace(self._plan, scenario=self._scenario))
         current = self.scheduler.plan

@@ -89,7 +89,7 @@
 "recorded/candidates::etcd-outside-its-volume":
   [{verdict: violated, violated: [no rollback], unknown: [full recovery (restart-all), no lost write, no stale read], unverified: [restart-all]}]
 "recorded/candidates::monero-without-its-chain":
-  [{verdict: held}]
+  [{verdict: violated, violated: [no lost chain]}]
 "recorded/runs::network-hangs-after-the-heal":
   [{verdict: violated, violated: [after split]}]
 "recorded/runs::rejects-and-shaped-ports":

@@ -54,7 +54,8 @@ def test_stored_run_keeps_its_released_verdict(stored, release, name, capsys, mo
     expected = CORRECTIONS.get((release, name), Correction(before["verdict"], {}, ""))
     assert now["verdict"] == expected.verdict, now["reasons"]
     assert code == now["exit_code"]
-    assert answers(now) == answers(before) | expected.expectations
+    corrected = answers(before) | expected.expectations
+    assert answers(now) == {name: answer for name, answer in corrected.items() if answer}
 
 
 def test_stored_run_of_the_introductory_scenario_has_blind_spots_for_the_checks_that_it_lacks(stored, capsys):

@@ -69,11 +69,13 @@ class Blackout(NamedTuple):
         if replaced <= min(compared, default=self.owed) or replaced <= self.owed:
             return f"{text}, and made other blocks"
         is_overdue, top = end > self.restarted + deadline_s, min(self.height, max(again))
-        if (compared and self.memory.ledgers.get("head")) or not (is_overdue or top == self.height):
+        if not (is_overdue or top == self.height):
             return ""
         grew_s = _reached(heights, top, -inf, start) - _reached(heights, low + 1, -inf, start)
         regrew_s = _reached(heights, top, fell_at, end) - _reached(heights, low + 1, fell_at, end)
         is_remade = REPLAY_SPEED * regrew_s > grew_s > 0
+        if compared and self.memory.ledgers.get("head"):  # a hash may depend on little but the height
+            return text if is_remade and regrew_s < REPLAY_SPEED * grew_s else ""
         return text if is_remade or (not self.is_back and (top == low or grew_s <= 0)) else ""
 
     def _replaced(self) -> float:
@@ -98,9 +100,7 @@ def blackouts(view: View) -> Iterator[Blackout]:
         for (start, restarted), (end, _) in pairwise([*periods, (now, now)]):
             heights = {node: one for node, one in series.items() if one.before(start) is not None}
             clean = {
-                one.node
-                for one in stops
-                if one.outcome == "clean" and start - one.limit_s <= one.began <= restarted
+                one.node for one in stops if not one.forced and start - one.limit_s <= one.began <= restarted
             }
             blackout = Blackout(memory, heights, start, restarted, end, clean >= heights.keys())
             is_excused = Spans(view.memory.disk_faults).overlapping(start, restarted)

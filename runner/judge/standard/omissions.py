@@ -88,12 +88,18 @@ _OF_SAMPLES = {"available": _of_availability, "proposes": _of_proposals}
 def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChecked]:
     """Yield the facts of the file's own queries that no check reads, directly or through another fact."""
     queries = [query for own in queries_by_group(scenario.network).values() for query in own]
-    used = {*required_facts(scenario), *IDENTITY_FACTS, "version", *power_facts(scenario).values()}
+    used = {
+        *required_facts(scenario),
+        *IDENTITY_FACTS,
+        "version",
+        "clock_error",
+        *power_facts(scenario).values(),
+    }
     used |= {one.fact for one in checks.not_checked} | {one.fact for one in checks.waivers}
     for query in queries:
         used.update(facts_in([query.http, query.prometheus, query.sent, query.params, query.command]))
         used.update(re.findall(r"\w+", str([*query.facts.values()])) if query.is_derived else ())
-    for fact in sorted(facts_of(query for query in queries if not query.preset) - used):
+    for fact in sorted(facts_of(query for query in queries if not (query.preset or query.use)) - used):
         yield NotChecked("facts", "add an 'expect' if it matters", "unused", fact)
 
 

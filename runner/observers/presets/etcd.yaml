@@ -20,7 +20,7 @@ observe:
       # Protobuf JSON omits zero values: a member that knows no leader sends no 'leader'.
       leader: (leader || '0') == header.member_id
       leader_id: leader
-      learner: header && (isLearner || `false`)
+      learner: (isLearner && header.member_id || '0') == header.member_id
       height: header.revision
       applied: raftAppliedIndex
       term: raftTerm

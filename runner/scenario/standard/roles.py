@@ -34,7 +34,7 @@ def healthy(scenario: Scenario) -> Iterator[Condition]:
                 Healthy(fact=fact, of=tuple(groups) if len(groups) < group_count else None, but=but or None)
             )
         else:
-            yield NotChecked("healthy", f"'{fact}' was not seen in order before the faults", fact=fact)
+            yield NotChecked("healthy", f"the steady state recorded no good '{fact}'", fact=fact)
 
 
 def proposer_facts(network: Network) -> tuple[str, str] | None:
@@ -54,7 +54,7 @@ def proposes(scenario: Scenario) -> Iterator[Condition]:
     if not (facts and has_peers(scenario.network)):
         return
     if derived.turns == {} or derived.idle:
-        yield NotChecked("proposes", "no small set of proposers took turns", fact=facts[0])
+        yield NotChecked("proposes", "the steady state recorded no regular turns", fact=facts[0])
         return
     deadline = Duration(deadline_of(scenario).seconds)
     turns, (fact, per) = derived.turns or {}, facts

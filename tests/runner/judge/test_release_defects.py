@@ -4,6 +4,7 @@ import random
 
 import pytest
 
+from runner.campaigns.gate.damage import damage_in
 from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, names
@@ -93,8 +94,11 @@ def test_a_chain_without_finality_survives_a_graceful_restart(
         return {"height": height, "head": [height, f"{branch if is_behind else 'a'}{height}"]}
 
     journal = Journal(World(NODES, facts), END).kill(STOP, START, NODES, signal="term")
-    verdict = judged(journal, {"height": "height", "head": POINT})
-    assert [one.kind for one in verdict.incidents if one.is_damage] == ["rollback"] * is_lost
+    for node in NODES:
+        journal.add("stopping", STOP + 0.006, node=node, signal="term", timeout_s=10)
+        journal.add("stopped", STOP + 0.02, node=node, forced=False, code=0, text="")
+    verdict = judged(journal, {"height": "height", "head": POINT}, recovery="15s")
+    assert [one.kind for one in damage_in(verdict)] == ["lost_chain"] * is_lost
 
 
 @pytest.mark.parametrize(
@@ -132,4 +136,5 @@ def test_only_a_waiver_of_its_step_accepts_a_forced_stop(scope, is_accepted):
 
 def test_real_monero_nodes_that_start_with_an_empty_chain_have_lost_it():
     verdict = store.judged(store.files_of("recorded/candidates::monero-without-its-chain", 0))
-    assert [(one["kind"], len(one["nodes"])) for one in verdict["incidents"]] == [("rollback", 4)]
+    causes = (cause for one in verdict["expectations"] for cause in one.get("causes", ()))
+    assert [(one["condition"], len(one["nodes"])) for one in causes] == [("keeps_chain", 4)]

@@ -76,6 +76,7 @@ def test_no_preset_derives_a_fact_from_an_error(name):
     ("name", "response", "fact"),
     [
         ("etcd", {"header": {"member_id": "7"}, "errors": ["etcdserver: no leader"]}, "leader"),
+        ("etcd", {"header": {"member_id": "7"}}, "learner"),
         ("spacemesh", {"status": "SYNC_STATUS_OFFLINE"}, "peers"),
     ],
 )

@@ -51,7 +51,7 @@ def only(tmp_path, *names):
 def occurrences(scenario, seed):
     """Plan every step, as a run does when the one before it has ended."""
     nodes = nodes_of(scenario.network)
-    facts = {node.name: {"proposes": node is nodes[0]} for node in nodes}
+    facts = {node.name: {"proposes": node is nodes[0], "power": 1} for node in nodes}
     plan = planner.make(scenario, nodes, seed)
     for number, step in enumerate(scenario.timeline, 1):
         if step.name in plan.open_steps:
