@@ -82,6 +82,8 @@
   [{verdict: violated, violated: [always]}]
 "networks/test_spacemesh.py::test_synthetic_recording_shows_a_conflict_a_reorg_and_recovery":
   [{verdict: violated, violated: [always, always 2]}]
+"recorded/candidates::cometbft-with-unequal-power":
+  [{verdict: held}]
 "recorded/candidates::cosmos-resync-across-a-halt":
   [{verdict: held}]
 "recorded/candidates::etcd-in-replaced-containers":

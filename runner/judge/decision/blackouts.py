@@ -72,6 +72,9 @@ class Blackout(NamedTuple):
         if not (is_overdue or top == self.height):
             return ""
         grew_s = _reached(heights, top, -inf, start) - _reached(heights, low + 1, -inf, start)
+        if low + 1 < min(known):  # these blocks were made before the run
+            interval = self.memory.interval("height")
+            grew_s = (top - low - 1) * interval.unit_s if interval else 0.0
         regrew_s = _reached(heights, top, fell_at, end) - _reached(heights, low + 1, fell_at, end)
         is_remade = REPLAY_SPEED * regrew_s > grew_s > 0
         if compared and self.memory.ledgers.get("head"):  # a hash may depend on little but the height

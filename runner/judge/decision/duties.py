@@ -128,9 +128,14 @@ def without_vote(view: Instant) -> frozenset[str]:
 
 
 def undisturbed_since(view: Instant) -> float:
-    """Return when the last fault ended and its nodes had started; inf before any fault, and during one."""
+    """Return when the last fault ended and its nodes had started; inf before any fault, and during one.
+
+    A permanent fault counts only until it has begun.
+    """
     now = view.now.t
-    ended = max((end for start, end in view.memory.faults if start <= now), default=inf)
+    ended = max(
+        (end if end < inf else start for start, end in view.memory.faults if start <= now), default=inf
+    )
     if ended > now:
         return inf
     away = (

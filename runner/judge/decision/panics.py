@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from functools import partial
 from math import inf
 
 from runner.judge.decision.view import View
@@ -18,7 +19,9 @@ PATTERNS = {
     RECOVERED: r"(?i)\b(?:recover(?:ed|ing)|caught)\b.{0,40}panic|panic.{0,80}\b(?:recovered|caught)\b",
 }
 _SAYS_RECOVERED = re.compile(
-    r"(?<!not )(?<!be )(?<![\w'/-])(?:recover(?:ed|ing from)|caught(?! up))\b(?!\.rs)", re.I
+    r"(?<!not )(?<!be )(?<![\w'/-])(?:recover(?:ed|ing from)|caught(?! up))\b"
+    r"(?!\.rs|\W{1,3}(?:false|no|0)\b)",
+    re.I,
 )
 FOLLOWS_S = 1.0
 """The time within which the recovery or the exit that belongs to a panic follows it."""
@@ -38,17 +41,18 @@ def survived(view: View, node: str, fatal: Sequence[str]) -> Iterator[Line]:
 
 def _unrecovered(view: View, node: str, until: float) -> Iterator[Line]:
     """A recovery in the next line counts, unless the node also logs recoveries that follow no panic."""
-    logs = view.memory.logs
-    panics = list(logs.lines(node, PANIC, -inf, inf))
-    lines = logs.lines(node, RECOVERED, -inf, inf) if panics else ()
-    recoveries = [line for line in lines if _SAYS_RECOVERED.search(line.text)]
-    aftermaths = Spans((line.start, line.end + FOLLOWS_S) for line in panics)
-    first_unrelated = min(
-        (one.end for one in recoveries if not aftermaths.overlapping(one.start, one.end)), default=inf
-    )
-    recovered = Spans((line.start - FOLLOWS_S, line.end) for line in recoveries if line.end < first_unrelated)
-    for line in panics:
-        if line.start <= until and not (_SAYS_RECOVERED.search(line.text) or line.end in recovered):
+    panics = partial(view.memory.logs.lines, node, PANIC)
+
+    def recoveries(start: float, end: float) -> Iterator[Line]:
+        lines = view.memory.logs.lines(node, RECOVERED, start, end)
+        return (line for line in lines if _SAYS_RECOVERED.search(line.text))
+
+    unrelated = (one.end for one in recoveries(-inf, inf) if not any(panics(one.start - FOLLOWS_S, one.end)))
+    paired_until = next(unrelated, inf)
+    for line in (line for line in panics(-inf, until) if not _SAYS_RECOVERED.search(line.text)):
+        following = [one for one in recoveries(line.start, line.end + FOLLOWS_S) if one.end < paired_until]
+        rivals = panics(line.start, following[-1].end) if following else [line]
+        if len({re.sub(r"\d+", "", one.text) for one in rivals}) > len(following):
             yield line
 
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from itertools import pairwise
+from itertools import dropwhile, pairwise
 from math import inf
+from operator import not_
 
 from runner.judge.decision.view import View
 from runner.judge.observed.proposals import Proposal, turns, unbroken_turns
-from runner.predicates.standard.health import was_lately_in_order
+from runner.predicates.standard.health import recent_health
 from runner.predicates.standard.proposers import blocks_since
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import Derived
@@ -23,7 +24,9 @@ MAX_PROPOSERS = 16
 LEARNING_S = 20.0
 """The longest time from the first block until the faults begin, if only the turns are still being learned."""
 ROUNDS = 2
-RANDOM_ROUNDS = 4
+RANDOM_ROUNDS = 6
+LONGEST_TURN = 16
+"""A proposer that makes more blocks in a row is a leader."""
 
 
 class Roles:
@@ -42,7 +45,9 @@ class Roles:
         blocks = blocks_since(view, *self._proposer, -inf) if self._proposer else []
         counts, is_round_robin = Counter(turns(blocks)), _is_round_robin(blocks)
         limit = min(MAX_PROPOSERS, view.roster.participants.count(view.roster.members))
-        is_known = is_round_robin or len(blocks) >= RANDOM_ROUNDS * limit or len(counts) > limit
+        has_all = len(counts) >= sum(map(bool, self._reported.values()))
+        is_known = has_all and (is_round_robin or counts.total() >= RANDOM_ROUNDS * limit)
+        is_known |= len(counts) > limit or (len(counts) == 1 and len(blocks) > LONGEST_TURN)
         self.awaits_turns = bool(blocks) and not is_known and view.now.t < blocks[0].t + LEARNING_S
         takes_turns = 1 < len(counts) <= limit and counts.total() > 1.5 * len(counts)
         return replace(
@@ -59,7 +64,7 @@ class Roles:
             owing: set[str] = set()
             for group in map(self._groups.__getitem__, names):
                 values = {node: view.fact(node, fact) for node in group.members}
-                well = {node for node in values if was_lately_in_order(view, node, fact)}
+                well = {node for node in values if _is_well(view, node, fact)}
                 is_count = any(
                     isinstance(value, int | float) and value not in (0, 1) for value in values.values()
                 )
@@ -90,10 +95,15 @@ class Roles:
         return {} if set(stakes.values()) == {1.0} else stakes
 
 
+def _is_well(view: View, node: str, fact: str) -> bool:
+    since_start_up = list(dropwhile(not_, recent_health(view, node, fact)))
+    return sum(since_start_up) > 2 / 3 * len(since_start_up)
+
+
 def _is_round_robin(blocks: Sequence[Proposal]) -> bool:
     """Return whether the latest turns went round twice in one order. Earlier ones may lack a late starter."""
     proposers = {block.proposer for block in blocks}
     successions = [pair for stretch in unbroken_turns(blocks) for pair in pairwise(stretch)]
     latest = successions[-ROUNDS * len(proposers) :]
-    is_fixed = len(set(latest)) == len(dict(latest)) == len(proposers)
+    is_fixed = len(set(latest)) == len(dict(latest)) == len({after for _, after in latest}) == len(proposers)
     return len(proposers) > 2 and len(latest) == ROUNDS * len(proposers) and is_fixed

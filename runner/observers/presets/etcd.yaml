@@ -20,7 +20,7 @@ observe:
       # Protobuf JSON omits zero values: a member that knows no leader sends no 'leader'.
       leader: (leader || '0') == header.member_id
       leader_id: leader
-      learner: (isLearner && header.member_id || '0') == header.member_id
+      learner: (isLearner || `false`) == (header.member_id != '')  # unknown in an error response
       height: header.revision
       applied: raftAppliedIndex
       term: raftTerm

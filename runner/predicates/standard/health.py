@@ -40,12 +40,18 @@ def is_in_order(fact: str, value: Any) -> bool:
     return value is not None and bool(value) is wanted(fact)
 
 
-def was_lately_in_order(view: View, node: str, fact: str) -> bool:
-    """Allow for the flicker of a fact such as ``synced``, which may be false while a block arrives."""
-    since = max(view.since, view.now.t - RESOLUTION_S)
+def recent_health(view: View, node: str, fact: str) -> list[bool]:
+    """Return whether a fact was in order in each of the window's latest samples, oldest first."""
+    since = max(view.since, view.now.t - 2 * RESOLUTION_S)
     recent = takewhile(lambda sample: sample.t >= since, reversed(view.memory.recent_samples))
-    reports = (sample.nodes.get(node) for sample in recent)
-    return any(one and one.answers and is_in_order(fact, one.facts.get(fact)) for one in reports)
+    reports = [one for sample in recent if (one := sample.nodes.get(node)) and one.answers]
+    return [is_in_order(fact, one.facts.get(fact)) for one in reversed(reports)]
+
+
+def _only_flickers(view: View, node: str, fact: str) -> bool:
+    """A fact such as ``synced`` may be false whenever a block is arriving."""
+    recent = recent_health(view, node, fact)
+    return 2 * sum(recent) > len(recent)
 
 
 class Healthy(NodePredicate):
@@ -63,6 +69,6 @@ class Healthy(NodePredicate):
     def _outcome(self, view: View, node: str) -> NodeEvidence:
         if (value := view.fact(node, self.fact)) is None:
             return view.lacks(node, self.fact)
-        if is_in_order(self.fact, value) or was_lately_in_order(view, node, self.fact):
+        if is_in_order(self.fact, value) or _only_flickers(view, node, self.fact):
             return Observed.MATCH, f"{self.fact} is as before"
         return Observed.MISMATCH, f"{self.fact} is {str(value).lower()}, unlike before the faults"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from math import inf, prod
 
@@ -14,6 +14,7 @@ from runner.judge.findings.share import names
 from runner.judge.observed.proposals import Proposal, unbroken_turns
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.records.cause import Cause
+from runner.records.standard_checks import NotChecked
 
 MISSED_ROUNDS = 4
 BY_CHANCE = 1e-4
@@ -40,6 +41,8 @@ class ProposesAgain(NodePredicate):
     per: FactField
     turns: Mapping[str, int]
     round_robin: bool
+    has_stakes: bool
+    """Whether the stakes are reported or declared, and so show who votes."""
     deadline: DurationField
 
     def needs(self) -> Needs:
@@ -57,7 +60,9 @@ class ProposesAgain(NodePredicate):
         if not (missing := sorted(owing - seen)):
             return replace(passed, confirmed=since if owing else None)
         due = since + self.deadline.seconds(view.units)
-        is_another_set = not (seen & owing) or len(seen - self.turns.keys()) >= len(missing)
+        is_another_set = not (seen & owing) or len(
+            seen - self.turns.keys() - self._voters(view).keys()
+        ) >= len(missing)
         # Polls that skip blocks can skip the same proposer in every round.
         missed = sum(len(one) for one in unbroken_turns(blocks) if len(one) >= len(self.turns))
         silent = [one for one in missing if self._is_overdue(view, one, missed)]
@@ -75,8 +80,21 @@ class ProposesAgain(NodePredicate):
             failing_period=(since, now) if waits else None,
         )
 
+    def omissions(self, view: View) -> Iterator[NotChecked]:
+        """Name the voters that were never seen to propose, and so owed nothing."""
+        seen = {block.proposer for block in view.memory.proposals.since(view.zero)} | self.turns.keys()
+        unseen = [node for node in self.judged(view) if node in self._voters(view) and node not in seen]
+        if unseen and seen <= set(view.roster.names):
+            yield NotChecked(self.name, f"no block of {names(unseen)} was seen, before the faults or after")
+
+    def _voters(self, view: View) -> dict[str, float]:
+        return {node.name: node.stake for node in view.roster.nodes if node.stake and self.has_stakes}
+
     def _owing(self, view: View) -> set[str]:
         present = set(self.judged(view)) - duties.without_vote(view)
+        if any(start <= view.now.t < end for start, end in view.memory.faults):
+            quorum = view.memory.quorum_at(view.now.t)
+            present &= set(quorum.healthy if quorum.is_healthy else ())
         unnamed = self.turns.keys() - view.roster.names  # any excused node may be one of these
         return present & self.turns.keys() | (unnamed if present.issuperset(view.roster.members) else set())
 
@@ -86,10 +104,11 @@ class ProposesAgain(NodePredicate):
             stake != stakes[node] for node, stake in view.memory.changed_stakes(view.now.t).items() if stake
         ):
             return False
-        if self.round_robin:
+        voters = self._voters(view)
+        if self.round_robin and len(set(voters.values())) <= 1:
             return missed >= MISSED_ROUNDS * len(self.turns)
+        if proposer in voters:  # turns may follow the stakes, or be equal
+            return (1 - min(1 / len(voters), voters[proposer] / sum(voters.values()))) ** missed < BY_CHANCE
         own, total = self.turns[proposer], sum(self.turns.values())
-        if proposer in stakes and len(set(stakes.values()) - {0}) > 1:
-            return (1 - min(own / total, stakes[proposer] / sum(stakes.values()))) ** missed < BY_CHANCE
         # The probability, whatever its share, that all its turns came before the faults (Fisher's test).
         return prod((total - n) / (total + missed - n) for n in range(own)) < 10 * BY_CHANCE

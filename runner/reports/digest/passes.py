@@ -120,9 +120,9 @@ def _recovery(rows: Sequence[Record], fault_count: int, *, is_brief: bool) -> st
 
 def _unrecovered(rows: Sequence[Record]) -> Iterator[Item]:
     """Name the longest failure that a later fault interrupted, and may have cured."""
-    failures = [(s, name, row["of"]) for row in rows for name, s in row.get("unrecovered_s", {}).items()]
-    for seconds, name, last in sorted(failures)[-1:]:
-        text = f"still failing {format_duration(seconds)} after {name}; it recovered only after {last}"
+    failures = [(s, name) for row in rows for name, s in row.get("unrecovered_s", {}).items()]
+    for seconds, name in sorted(failures)[-1:]:
+        text = f"still failing {format_duration(seconds)} after {name}, when the next fault began"
         yield Item(Mark.WARNING, text)
 
 

@@ -12,6 +12,7 @@ from runner.scenario.model import Network, Scenario
 from runner.scenario.observers.observe import facts_of, points_in
 from runner.scenario.standard.conditions import Condition, has_peers, named, queries_by_group
 from runner.scenario.standard.deadline import deadline_of
+from runner.scenario.standard.voting_power import power_facts
 
 
 def health_facts(network: Network) -> dict[str, list[str]]:
@@ -57,7 +58,16 @@ def proposes(scenario: Scenario) -> Iterator[Condition]:
         yield NotChecked("proposes", "the steady state recorded no regular turns", fact=facts[0])
         return
     deadline = Duration(deadline_of(scenario).seconds)
+    declared = {stake for group in scenario.network.groups if not group.helper for stake in group.stakes}
+    has_stakes = bool(power_facts(scenario) or declared - {1.0})
     turns, (fact, per) = derived.turns or {}, facts
     yield named(
-        ProposesAgain(proposer=fact, per=per, turns=turns, round_robin=derived.round_robin, deadline=deadline)
+        ProposesAgain(
+            proposer=fact,
+            per=per,
+            turns=turns,
+            round_robin=derived.round_robin,
+            has_stakes=has_stakes,
+            deadline=deadline,
+        )
     )

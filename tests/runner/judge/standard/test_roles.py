@@ -10,6 +10,7 @@ from runner.networks.drivers import nodes_of
 from runner.plan import planner
 from runner.scenario import load
 from runner.scenario.standard.voting_power import power_facts
+from tests.recorded import store
 from tests.runner.judge.test_standard_checks import failed
 from tests.truth.phrases.recording import events_of, journal_of, scenario_of
 from tests.truth.phrases.world import NODES, START, Script
@@ -65,14 +66,14 @@ def lottery(t, entrants):
     "proposer",
     [
         lambda t: NODES[t > START],
-        lambda t: NODES[int(2 * t) % 3 + 2 * (t > START)],
+        lambda t: "abcde"[int(2 * t) % 3 + 2 * (t > START)],
         lambda t: lottery(t, range(64)),
         lambda t: "n1" if int(2 * t) == 9 else lottery(t, NODES[1:]),
     ],
     ids=["new leader", "new committee", "many validators", "small miner"],
 )
 def test_a_proposer_may_have_no_further_turn(proposer):
-    verdict = verdict_of(lambda t, node: {"proposer": proposer(t)})
+    verdict = verdict_of(lambda t, node: {"proposer": proposer(t)}, powers=(1, 20, 20, 20, 20))
     assert verdict.verdict == "held"
     assert "proposes" in dict(omitted(verdict))
 
@@ -91,6 +92,7 @@ def test_a_lottery_shows_a_silent_validator_in_the_end():
         (25.0, "thread 'recovered-blocks' panicked at src/recovered.rs:1:1: not recovered", True),
         (25.0, "2027-01-01T00:00:00Z ERROR panic: nil map", True),
         (25.0, '{"level":"panic","msg":"bad index"}', True),
+        (25.0, '{"level":"panic","msg":"bad index","recovered":false}', True),
         (25.0, "ERROR panic: nil map (recovered)", False),
         (25.0, "INFO abort on panic: false", False),
     ],
@@ -122,6 +124,46 @@ def test_an_unverified_fault_does_not_excuse_the_failure_that_it_interrupted(sin
     assert judge(scenario, events_of(scenario, journal)).verdict == outcome
 
 
+def test_one_recovery_does_not_cover_two_panics():
+    lines = [
+        "thread 'votes' panicked at a.rs:1:1",
+        "thread 'rpc' panicked at b.rs:1:1",
+        "recovered from panic",
+    ]
+    assert failed(verdict_of(log=[(25 + n / 5, line) for n, line in enumerate(lines)])) == {"no_crash"}
+
+
+def test_a_node_that_is_mostly_unhealthy_has_not_recovered():
+    assert failed(verdict_of(lambda t, node: {"synced": t < HEAL or t % 2 == 0})) == {"healthy"}
+
+
+@pytest.mark.parametrize("turn_at", [12.0, 99.0])
+def test_a_small_validator_is_neither_blamed_nor_credited_for_a_rare_turn(turn_at):
+    def facts(t, node):
+        return {"proposer": "n4" if t == turn_at else NODES[int(2 * t) % 3]}
+
+    verdict = verdict_of(facts, powers=(15, 15, 15, 1, 0))
+    assert verdict.verdict == "held"
+    assert "proposes" in dict(omitted(verdict))
+
+
+def test_a_permanent_kill_does_not_excuse_another_validator():
+    script = Script(defect="follower", **BASE)
+    journal, scenario = journal_of(script), scenario_of(script)
+    journal.step("gone", "kill", HEAL + 2, None, targets=["n5"], claims=("down",))
+    journal.model(HEAL + 2, {"status": {"n5": {"is": "down"}}})
+    assert "proposes" in failed(judge(scenario, events_of(scenario, journal)))
+
+
+@pytest.mark.parametrize(("speed", "is_lost"), [(15, False), (2, True)])
+def test_blocks_from_before_the_run_may_be_replayed(speed, is_lost):
+    def facts(t, node):
+        height = int(min(200 + 2 * t, speed * (t - HEAL) if t > HEAL else 999))
+        return {"height": height, "state": [height, "s"], "proposer": "n1"}
+
+    assert ("keeps_chain" in failed(verdict_of(facts, step="restart-all"))) == is_lost
+
+
 def cometbft(*groups, pick="f"):
     nodes = [{"group": f"g{n}", "names": "vf"[n], "run": ["node"], **one} for n, one in enumerate(groups)]
     timeline = [{"at": "1s", "for": "5s", "kill": {"pick": pick, "by": "stake"}}]
@@ -141,3 +183,9 @@ def test_f_follows_the_reported_power(pick, seed):
     stakes = {"v1": 40, "v2": 30, "v3": 20, "v4": 10, "f1": 0, "f2": 0}
     plan = planner.with_stakes(planner.make(scenario, nodes_of(scenario.network), seed), stakes)
     assert plan.occurrences[0].chosen.targets in [("v2",), ("v3", "v4")]
+
+
+def test_real_cometbft_owes_no_service_without_40_percent_of_its_power():
+    verdict = store.judged(store.files_of("recorded/candidates::cometbft-with-unequal-power", 0))
+    assert {one["name"]: one["verdict"] for one in verdict["expectations"]}["validators propose"] == "held"
+    assert [one["cause"] for one in verdict["not_checked"] if one["check"] == "available"] == ["unexamined"]
