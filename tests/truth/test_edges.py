@@ -130,6 +130,7 @@ FOUND = {
     "rewrite in a slow poll across the end of a request": 11862,
     "leak below start-up peaks, with a stall at the deadline": 12796,
     "leak below start-up peaks, with a stall before it is certain": 13028,
+    "late host and slow polls, which delay reading a block again": 2813,
     "late host of a restarted node": 12987,
     "leak below start-up peaks at a node that is then paused": 23047,
     "leak at a node that is paused as the window closes": 25355,

@@ -90,7 +90,8 @@ def _wrong_results(run: Run) -> Iterator[tuple[str, str]]:
 def _is_decidable(script: Script) -> bool:
     """Return whether the run is fully observed, and no slow stop used up most of its fault."""
     is_unverified = script.step == "drain" and script.outages["n3"].exited > BEGIN + script.fault_s / 2
-    return script.every_s == ROUND_S and script.lag_s < 2 and not is_unverified
+    rereading_s = max(script.poll_s.values()) if script.topic == "rewrite" and script.is_healthy else 0.0
+    return script.every_s == ROUND_S and script.lag_s + rereading_s < 2 and not is_unverified
 
 
 def _wrong_verdict(run: Run, result: ExpectationVerdict) -> str | None:
