@@ -202,14 +202,18 @@ def test_failed_expectation_is_unknown_if_its_fault_is_unverified():
 
 def test_failed_expectation_is_unknown_if_an_overlapping_fault_is_unverified():
     journal = Journal(split_world(10, 20, back=100), until=40).split(10, 20, SIDES)
-    journal.step("nap", "pause", 22, 24, targets=["n1"], claims=("paused",))
+    journal.step("nap", "pause", 19, 24, targets=["n1"], claims=("paused",))
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == "unknown"
     assert [fault.name for fault in verdict.faults if not fault.effective] == ["nap"]
     assert "'nap'" in by["after split"].reason
-    apart = Journal(split_world(10, 20, back=100), until=45).split(10, 20, SIDES)
-    apart.step("nap", "pause", 32, 34, targets=["n1"], claims=("paused",))
-    _, by = run(apart, expect("after", "connected", of="split", within="5s", hold="3s"))
+
+
+@pytest.mark.parametrize("start", [22, 32])
+def test_an_unverified_fault_does_not_excuse_a_failure_that_began_before_it(start):
+    journal = Journal(split_world(10, 20, back=100), until=45).split(10, 20, SIDES)
+    journal.step("nap", "pause", start, start + 2, targets=["n1"], claims=("paused",))
+    _, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == "violated"
 
 
