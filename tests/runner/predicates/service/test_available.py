@@ -9,7 +9,7 @@ from runner.judge.judge import judge
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.healthy_quorum import HealthyQuorums
 from runner.judge.state.node_timeline import NodeTimeline
-from runner.predicates.standard import AvailableInFaults
+from runner.predicates.standard.availability import AvailableInFaults
 from runner.scenario import load
 from runner.scenario.model import Expectation, Named
 from tests.builders.journals import Journal, World, expect, found, names, scenario
