@@ -98,7 +98,8 @@ class AgentEvents:
             **dict.fromkeys(("log_read", "log_gap"), lambda event: live.logs.handle_event(event)),
             "lost": self._on_events_lost,
             **dict.fromkeys(
-                ("load", "found", "read", "load_control"), lambda event: live.loads.handle_event(event)
+                ("load", "found", "read", "load_control", "executed"),
+                lambda event: live.loads.handle_event(event),
             ),
             "gone": self._on_agent_lost,
             "link": self._on_link_changed,

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any
 
 import runner.workload
+from faults.agent.workload.evm.operations import SUITES
 from faults.agent.workload.keys import DOLLAR, MAX_FANOUT
 from faults.fault import NodeInfo
 from runner.engine.credentials import CredentialUnavailable, Substitute, credential_fields, resolve_credential
@@ -148,6 +149,8 @@ class RunningWorkload:
         }
         if self.load.send.signs:
             fields["confirms"] = True
+        if self.load.contracts:
+            fields["suites"] = [*SUITES]
         if register := self.load.register:
             fields["register"] = {"keys": register.keys, "cas": register.cas is not None}
         return fields
@@ -166,12 +169,13 @@ class WorkloadRequests:
     ) -> dict[str, Any]:
         """Return the fields of a ``load`` request, which runs the workload ``sending`` on these nodes.
 
-        The result has four lists of per-node requests:
+        The result has these lists of per-node requests:
 
         - ``streams`` send the writes. ``of`` maps each sending node to the number of its first request.
         - ``walks`` search for the writes block by block, from the height ``start``. They do so even if
           another host has read those blocks, because detecting duplicates takes the whole chain.
         - ``finds`` look the writes up by key, for a workload that does not search blocks.
+        - ``executions`` read how a node executes the contracts.
         - ``reads`` read the writes while the workload runs.
 
         Raises NetworkError.
@@ -183,15 +187,10 @@ class WorkloadRequests:
         block_readers = readers if reads_blocks else []
         key_readers = [] if reads_blocks else readers
         return {
-            "streams": [
-                {
-                    "node": name,
-                    "stream": sending.senders.index(name),
-                    "phase": sending.phase(name),
-                    "number": of.get(name, 0),
-                    **self.send_request(load, name, len(sending.senders)),
-                }
-                for name in senders
+            "streams": [self._stream(sending, name, of.get(name, 0)) for name in senders],
+            "executions": [
+                {"node": name, **self._http_fields(load.send, self._nodes[name], self._substitutions[name])}
+                for name in (readers if load.contracts else ())
             ],
             "walks": [{**self.read_back_request(load, name), "from": start} for name in block_readers],
             "finds": [self.read_back_request(load, name) for name in key_readers],
@@ -203,6 +202,20 @@ class WorkloadRequests:
             "fanout": sending.fanout,
             # A write is normally read at other nodes. A sole reading node must read its own writes too.
             "own_writes": len(sending.read_at) == 1,
+        }
+
+    def _stream(self, sending: RunningWorkload, node: str, first_number: int) -> dict[str, Any]:
+        stream, count = sending.senders.index(node), len(sending.senders)
+        fields = self.send_request(sending.load, node, count)
+        with_contracts = sorted({0, count // 2, count - 1}) if sending.load.contracts else []
+        if stream in with_contracts:
+            fields["evm"]["contracts"] = [with_contracts.index(stream), len(with_contracts)]
+        return {
+            "node": node,
+            "stream": stream,
+            "phase": sending.phase(node),
+            "number": first_number,
+            **fields,
         }
 
     def headers(self, load: Workload, node: str) -> list[Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from faults.agent.workload.evm.operations import DEPLOYMENT, SUITES
 from runner.judge.findings.share import names
 
 CLIENT_S = 30.0
@@ -28,6 +29,8 @@ class WarmUp:
         controls: Mapping[str, Iterable[str]],
         within_s: float,
         funding_s: float = 0.0,
+        *,
+        has_contracts: bool = False,
     ) -> None:
         """Begin the warm-up of a workload that started at the time ``at``.
 
@@ -40,6 +43,7 @@ class WarmUp:
         acknowledgement each.
         """
         self._funding_s = funding_s
+        self._awaited_suites = set(SUITES if has_contracts else ())
         self._started_at, self._silent_senders = at, set(senders)
         self._acknowledged = False
         self._awaiting_written_key = set(controls)
@@ -59,6 +63,8 @@ class WarmUp:
         ``load`` events show which senders get responses. ``found`` and ``load_control`` events report the
         self-tests: a lookup must find a written key, and reject one that was never sent.
         """
+        if self._awaited_suites:
+            self._note_contracts(event)
         if event["event"] == "load" and self.ready is None:
             for node, outcomes in event["nodes"].items():
                 self._note_responses(node, outcomes)
@@ -70,6 +76,12 @@ class WarmUp:
                 self._awaiting_written_key.discard(lookup)
             if event["rejects_unsent"] is not None:  # None until that self-test has a result
                 self._awaiting_rejection[lookup].discard(event["node"])
+
+    def _note_contracts(self, event: Mapping[str, Any]) -> None:
+        self._awaited_suites -= {one["suite"] for one in event.get("executions", ()) if "transaction" in one}
+        for outcomes in event.get("nodes", {}).values():
+            rejected = outcomes.get("rejected", ())
+            self._awaited_suites.difference_update(SUITES if DEPLOYMENT in rejected else rejected)
 
     def _note_responses(self, node: str, outcomes: Mapping[str, Any]) -> None:
         """Record whether a node's request outcomes include an acknowledgement, or any response at all."""
@@ -107,4 +119,6 @@ class WarmUp:
                     return f"'{lookup}' to find a written key"
                 if untested_nodes:
                     return f"'{lookup}' to reject a key that was never sent"
+        if self._awaited_suites and now < self.ready + 2 * self._funding_s:
+            return "a receipt for each kind of contract transaction"
         return ""

@@ -225,6 +225,7 @@ class WorkloadController:
             controls=self_test_nodes,
             within_s=load.within.seconds(self._live.driver.network.units),
             funding_s=2 * workload.timeout if load.send.signs else 0.0,
+            has_contracts=bool(load.contracts),
         )
 
     def select_nodes(self, targets: Targets) -> tuple[str, ...]:

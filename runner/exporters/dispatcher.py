@@ -40,6 +40,7 @@ MEASUREMENTS = frozenset(
             "found",
             "read",
             "load_control",
+            "executed",
         ),
     )
 )

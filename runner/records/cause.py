@@ -47,7 +47,7 @@ class Cause:
     """The height at which a fork's hashes differ."""
     workload: str = ""
     key: str = ""
-    """The workload request that the reason describes."""
+    """The workload request, or operation of a contract, that the reason describes."""
     output: str = ""
     """The line that a crashed node printed."""
     reason: str = field(default="", compare=False, repr=False)

@@ -55,11 +55,12 @@ class NotChecked:
         "unexamined",
         "open_outage",
         "unused",
+        "left_out",
     ] = "unobserved"
     """Whether the network file gives the check nothing to examine, the chain stood still although no preset
     says that it may, a fault was never healed, a version was never stopped gracefully, there was an
     outage while faults impaired every quorum, the faults never put the check to the test, a fault ended
-    during an outage, or no check uses a declared fact.
+    during an outage, no check uses a declared fact, or a check that passed left a part out.
     """
     fact: str = ""
 

@@ -268,6 +268,10 @@ class WorkloadVerdict:
     """The time between two requests. Outages under three intervals, or under 0.5 s, are not recorded."""
     is_register: bool = False
     """Whether it overwrites registers, so that ``lost`` does not apply; only written if true."""
+    dropped: int = 0
+    """The transactions that a node accepted and then lost, so that they were sent again, whether or not a
+    fault explains that; only written if there are any.
+    """
 
 
 @dataclass(frozen=True)
@@ -351,7 +355,7 @@ class Verdict:
         for workload in plain["workload"].values():
             # Each renamed key is written under both its names.
             workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
-            _drop_if_empty(workload, "unserved", "lost_is_minimum", "interval_s", "is_register")
+            _drop_if_empty(workload, "unserved", "lost_is_minimum", "interval_s", "is_register", "dropped")
             for outage in (workload["outage"], workload["node_outage"]):
                 if outage:
                     _drop_if_empty(outage, "ongoing")

@@ -21,6 +21,8 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
         parts.append(f"{format_lost(load)} lost")
     if load.get("doubled"):
         parts.append(f"{load['doubled']} duplicated")
+    if load.get("dropped"):
+        parts.append(f"{load['dropped']} dropped and sent again")
     if load.get("lost") is None and not load.get("is_register"):
         parts.append("lost writes unknown")
     if unfunded:

@@ -131,6 +131,8 @@ class Workload:
     read_at: Targets | None = None
     """The nodes that ``read`` goes to. Default: those of ``at``."""
     register: Register | None = None
+    contracts: bool | None = None
+    """Whether contracts run beside the signed writes; None if the file leaves that to the gate."""
 
     @property
     def requests(self) -> tuple[RequestTemplate, ...]:

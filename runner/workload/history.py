@@ -14,9 +14,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from math import ceil, inf, log2
 from types import MappingProxyType
-from typing import Any
+from typing import Any, NamedTuple
 
 from runner.workload.bitset import Bitset
+from runner.workload.executions import Executions
 from runner.workload.lookups import Controls, Reads
 from runner.workload.read_back import Inclusion, MissingWrites
 from runner.workload.register_history import RegisterHistory
@@ -146,6 +147,14 @@ class Baseline:
     """How much of ``peak_ms`` a busy host may explain."""
 
 
+class Dropped(NamedTuple):
+    """A write that a node's transaction pool lost between two times."""
+
+    number: int
+    accepted: float
+    missed: float
+
+
 @dataclass
 class Stream:
     """The open-loop requests to one node, sent at intervals of ``every`` seconds from ``first``."""
@@ -160,6 +169,8 @@ class Stream:
     acknowledged: Bitset = field(default_factory=Bitset)
     pooled: Bitset = field(default_factory=Bitset, kw_only=True)
     """The transactions that the node accepted, but did not confirm before their timeout."""
+    dropped: list[Dropped] | None = field(default=None, kw_only=True)
+    """None if the node's transaction pool was not observed."""
     late: list[tuple[float, float, float]] = field(default_factory=list)
     """The periods in which the load generator was late, as (start, end, maximum delay)."""
     busy: list[tuple[float, float]] = field(default_factory=list)
@@ -354,6 +365,7 @@ class WorkloadHistory:
     """The cached baselines, keyed by the destination nodes and the baseline's end time."""
     register: RegisterHistory | None = None
     """The operations, if this is a register workload."""
+    executions: Executions = field(default_factory=Executions, kw_only=True)
     register_evidence: Any = None
     """The cached evidence of ``linearizable``."""
 

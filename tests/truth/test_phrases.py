@@ -28,9 +28,9 @@ def phrases(verdict):
 
 
 def test_the_ground_truth_knows_every_phrase():
-    """``test_registers.py`` has the ground truth of linearizability."""
+    """``test_registers.py`` has that of linearizability, and ``test_execution.py`` that of EVMs."""
     printable = {one.name for one in wording._CONDITIONS.values()} | {"recovered"}
-    assert printable == {*Script.of(0).truth(), "linearizable"}
+    assert printable == {*Script.of(0).truth(), "linearizable", "same execution", "no dropped transaction"}
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from time import monotonic
 from typing import Any
 
@@ -13,6 +13,9 @@ from faults.agent.monitor.queries.router import QueryRouter
 from faults.agent.reply import Refused
 from faults.agent.workload.chain_reader import ChainReader
 from faults.agent.workload.cpu_pressure import CpuPressure
+from faults.agent.workload.evm.execution_reader import ExecutionReader
+from faults.agent.workload.evm.rpc import Rpc
+from faults.agent.workload.evm.transport import EvmTransport
 from faults.agent.workload.found_keys import FoundKeys
 from faults.agent.workload.key_read_back import KeyReadBack
 from faults.agent.workload.keys import MAX_FANOUT, Key, KeyFinder, validate_prefix
@@ -63,6 +66,7 @@ class Workload:
         self._transports = TransportFactory(loop, nodes, words, self._prefix, most)
         self._streams: list[Stream] = []
         self._chain_readers: list[ChainReader] = []
+        self._execution_readers: dict[str, ExecutionReader] = {}
         self._stopped_at = float("inf")
         self._key_read_backs: list[KeyReadBack] = []
         self._found_keys: list[FoundKeys] = []
@@ -83,6 +87,8 @@ class Workload:
             for spec in fields.get("streams") or ():
                 self._streams.append(self._create_stream(spec, start_at, interval_s))
             self._open_lookups(fields)
+            for spec in fields.get("executions") or ():
+                self._execution_readers[spec["node"]] = ExecutionReader(Rpc(loop, nodes, spec), self._prefix)
         except BaseException:
             self.close()
             raise
@@ -249,6 +255,9 @@ class Workload:
         for chain_reader in self._chain_readers:
             for report in chain_reader.report(at):
                 self._emit({"event": "found", "at": at, "load": self.name, **report})
+        for execution_reader in self._execution_readers.values():
+            if executed := execution_reader.report(at):
+                self._emit({"event": "executed", "at": at, "load": self.name, **executed})
 
     def _report_streams(self, at: float) -> None:
         """Emit a ``load`` event with the streams' new request outcomes, if any. ``at`` is the current time.
@@ -260,6 +269,8 @@ class Workload:
         for stream in self._streams:
             if isinstance(stream.transport, RegisterClient) and (operations := stream.transport.report()):
                 by_node[stream.node]["operations"] = operations
+            if isinstance(stream.transport, EvmTransport) and stream.node in by_node:
+                by_node[stream.node] |= stream.transport.report(at)
         if not by_node:
             return
         fields = {
@@ -285,6 +296,7 @@ class Workload:
             chain_reader.close()
             self._chain_readers.remove(chain_reader)
         self.report()
+        self._stop_contracts(of)
         # Close the transports of those nodes' read-after-write readers and lookup self-tests.
         for reader in [reader for reader in self._reads.readers if reader.node in of]:
             reader.transport.close()
@@ -293,10 +305,18 @@ class Workload:
             control.transport.close()
             self._controls.remove(control)
 
+    def _stop_contracts(self, nodes: Collection[str]) -> None:
+        for stream in self._streams:
+            if stream.node in nodes and isinstance(stream.transport, EvmTransport):
+                stream.transport.stop_contracts()
+        for node in self._execution_readers.keys() & nodes:
+            self._execution_readers[node].close()
+
     def stop(self, done: Callable[[dict[str, Any]], None]) -> None:
         """Stop sending; call ``done`` with the request counts once every outcome is reported."""
         self._scheduler.remove({stream.send for stream in self._streams})
         self._stopped_at = monotonic()
+        self._stop_contracts({*self._execution_readers, *(stream.node for stream in self._streams)})
 
         def on_settled() -> None:
             self.report()
@@ -402,4 +422,5 @@ class Workload:
             chain_reader.close()
         for read_back in self._key_read_backs:
             read_back.close()
+        self._stop_contracts(self._execution_readers)
         self._router.close()

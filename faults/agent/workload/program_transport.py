@@ -52,6 +52,8 @@ _FIND_REPLIES: Mapping[bytes, str] = {b"missing": REFUSED, b"twice": TWICE, b"un
 class ProgramTransport:
     """Transport that talks to one long-running client process."""
 
+    max_line = ERRORS
+
     def __init__(
         self,
         loop: MonitorLoop,
@@ -182,7 +184,7 @@ class ProgramTransport:
             del buffer[:-ERRORS]
             return True
         *lines, incomplete_line = buffer.split(b"\n")
-        buffer[:] = incomplete_line[-ERRORS:]  # the same limit keeps an endless line from filling the memory
+        buffer[:] = incomplete_line[-self.max_line :]  # an endless line must not fill the memory
         now = monotonic()
         for line in lines:
             self._handle_response(bytes(line), now)

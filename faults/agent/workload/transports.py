@@ -12,7 +12,7 @@ from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.workload.command_transport import CommandTransport
 from faults.agent.workload.connection_pool import Pool
-from faults.agent.workload.evm_transport import EvmTransport
+from faults.agent.workload.evm.transport import EvmTransport
 from faults.agent.workload.keys import Key, key_text
 from faults.agent.workload.outcomes import DONE, UNKNOWN, UNSENT, Outcome, ResponseClassifier, value_of
 from faults.agent.workload.program_transport import ProgramTransport

@@ -152,3 +152,13 @@ def undisturbed_since(view: Instant) -> float:
             ),
         ]
     )
+
+
+def suffered(view: Instant, node: str) -> list[Span]:
+    """Return the periods in which a fault acted on a node, or it could not serve, and its restarts."""
+    memory, clients = view.memory, {node, *view.roster.participants.clients(node)}
+    return [
+        *((start, end) for nodes, start, end in memory.disturbances if not nodes or nodes & clients),
+        *memory.states.exempt(node, Duty.SERVE, view.zero),
+        *((one.started, one.started) for one in memory.placement.successors(node)),
+    ]

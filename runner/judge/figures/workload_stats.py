@@ -64,6 +64,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
             for item in example_writes
         ),
         late_s=load.late_s(load.streams, -inf, inf),
+        dropped=sum(len(stream.dropped or ()) for stream in streams),
         is_register=bool(load.register),
         interval_s=load.every / max(1, len(streams)),
         unserved=tuple(

@@ -177,6 +177,8 @@ class FactHistory:
         """The start and end of each scheduled fault occurrence, in order."""
         self.faults_with_starts: set[tuple[float, float]] = set()
         """Those of ``faults`` that start processes."""
+        self.disturbances: list[tuple[frozenset[str], float, float]] = []
+        """The nodes, start and end of each part of a fault. No nodes means any."""
         self.graph_baselines: list[GraphBaseline] = []
         self.steady_samples: Sequence[Snapshot] | None = None
         self.samples_before_fault: Sequence[Snapshot] | None = None

@@ -49,7 +49,7 @@ AHEAD = frozenset(
     ["model", "probe", "link", "place", "workload", "load", "found", "read", "sought", "load_control"]
 )
 """The events for which a snapshot may need to look ahead in the journal."""
-AHEAD |= LOG_EVENTS | PROCESS_EVENTS | {"membership", "step", "probe_kill", "storage"}
+AHEAD |= LOG_EVENTS | PROCESS_EVENTS | {"membership", "step", "probe_kill", "storage", "executed"}
 _TIMELINE_EVENTS = frozenset(["run", "steady", "step", "anew", "model", "activity", "audit"])
 
 
@@ -205,6 +205,11 @@ class History(Timeline):
         self.memory.faults_with_starts = {
             (one.start, one.end or inf) for one in self.occurrences.values() if one.starts_processes
         }
+        self.memory.disturbances = [
+            (one.nodes_in(part), part.start, inf if part.end is None else part.end)
+            for one in self.occurrences.values()
+            for part in one.disturbances
+        ]
         self.memory.disk_faults = [
             (one.start, one.end or inf) for one in self.occurrences.values() if one.may_lose_data
         ]

@@ -25,12 +25,14 @@ from runner.judge.state.node_timeline import NODE_EVENTS, NodeTimeline
 from runner.judge.state.occurrences import Event
 from runner.judge.state.process_samples import ProcessSample, ProcessSamples
 from runner.judge.state.timeline import Timeline
+from runner.judge.state.version_periods import VersionPeriods
 from runner.records.events import evidence, run, workloads
 from runner.records.events import nodes as node_events
 from runner.records.events.base import Pairs
 from runner.records.events.observations import FatalLineEvent, SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
 from runner.records.participants import with_stakes
+from runner.workload.executions import Executions
 from runner.workload.history import WorkloadHistories
 
 MAX_NODES_SCANNED_PER_SAMPLE = 16
@@ -391,6 +393,13 @@ class JournalIndex(Timeline):
 
     def _workload(self, event: workloads.WorkloadEvent) -> None:
         workload_writes.begin(self.loads, event)
+        versions = VersionPeriods(self.model_timeline, self.lifecycle_events, self.replacements)
+        self.loads[event["load"]].executions = Executions(
+            event.get("suites", ()), versions.during, versions.revision
+        )
+
+    def _executed(self, event: workloads.ExecutedEvent) -> None:
+        self.loads[event["load"]].executions.record(event)
 
     def _load(self, event: workloads.LoadEvent) -> None:
         workload_writes.record_outcomes(self.loads, event, has_stalls="records_effects" in self.header)

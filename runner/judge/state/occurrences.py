@@ -100,6 +100,11 @@ class Occurrence:
         """All nodes involved: the targets and the members of all sides."""
         return frozenset(self.targets) | frozenset(node for side in self.sides.values() for node in side)
 
+    def nodes_in(self, interval: Interval) -> frozenset[str]:
+        """Return the nodes that an interval involves. Its units may be links instead."""
+        nodes = self.involved_nodes
+        return interval.units if interval.units and interval.units <= nodes else nodes
+
     @property
     def unreached(self) -> frozenset[str]:
         """The targets that are in no interval, if the intervals have nodes, as those of a roll do."""

@@ -14,6 +14,7 @@ from runner.workload.history import (
     REFUSED,
     UNKNOWN,
     Codes,
+    Dropped,
     Stream,
     WorkloadHistories,
     WorkloadHistory,
@@ -99,6 +100,11 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent, *, has_stalls: b
         _acknowledge(load, stream, report.get("acked") or "", report.get("ms") or ())
         if report.get("refused") or report.get("unknown"):
             _record_failures(load, stream, report)
+        if "dropped" in report:
+            stream.dropped = stream.dropped or []
+            stream.dropped += (Dropped(n, t - start, t - end) for n, start, end in report["dropped"])
+        if "rejected" in report:
+            load.executions.errors = {**report["rejected"], **load.executions.errors}
         if load.register and "operations" in report:
             load.register.record(node, stream.number, report["operations"], event["clock"])
 

@@ -56,7 +56,7 @@ def _fields_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     # In these lists, each entry names its node: queries, and the parts of a workload or its read-back.
     per_node_lists = ["gets", "fetch"]
     if do in ("load", "seek"):  # start a workload, or read its writes back
-        per_node_lists += ["streams", "walks", "reads", "finds"]
+        per_node_lists += ["streams", "walks", "reads", "finds", "executions"]
     for field in per_node_lists:
         if field in fields:
             host_fields[field] = [item for item in fields[field] if host_of(item["node"]) == host]

@@ -38,6 +38,7 @@ class WorkloadEvent(Stamped):
     about: str
     audits: NotRequired[bool]
     confirms: NotRequired[bool]
+    suites: NotRequired[Sequence[str]]
     values: NotRequired[Sequence[str]]
     read_at: NotRequired[Sequence[str]]
     fanout: NotRequired[int]
@@ -54,6 +55,8 @@ class Outcomes(TypedDict):
     refused: NotRequired[Ranges]
     unknown: NotRequired[Ranges]
     causes: NotRequired[Ranges]
+    dropped: NotRequired[Sequence[tuple[int, float, float]]]
+    rejected: NotRequired[Mapping[str, str]]
     operations: NotRequired[Sequence[tuple[int, str, int, int, int, str, str | None]]]
 
 
@@ -117,6 +120,30 @@ class ReadEvent(Stamped):
     wrong: NotRequired[Ranges]
     mismatch: NotRequired[Mismatch]
     why: NotRequired[str]
+
+
+class Execution(TypedDict):
+    """A receipt of a contract ``transaction``, or else a call at a block with the timestamp ``time``."""
+
+    suite: str
+    results: str
+    ago: tuple[float, float]
+    height: int
+    time: NotRequired[int]
+    transaction: NotRequired[str]
+    block: NotRequired[str]
+    particular: NotRequired[Mapping[str, str]]
+
+
+class ExecutedEvent(Stamped):
+    """How one node executed a workload's contracts."""
+
+    event: NotRequired[Literal["executed"]]
+    load: str
+    node: str
+    executions: NotRequired[Sequence[Execution]]
+    results: NotRequired[Mapping[str, Mapping[str, str]]]
+    errors: NotRequired[Mapping[str, str]]
 
 
 class SoughtEvent(Stamped):

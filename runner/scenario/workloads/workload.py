@@ -155,6 +155,9 @@ def _read_one_workload(
 
     if send is None:
         return None
+    if fields.contracts and not send.signs:
+        text = "only the preset 'evm' runs contracts: remove 'contracts', or use that preset in 'send'"
+        context.report.add((*loc, "contracts"), text, key=True)
     if preset is None and (find or read):
         _require_unique_writes(send, (*loc, "send"), context)
     return _build_workload(fields, preset, send=send, find=find, read=read, register=register)
@@ -203,6 +206,7 @@ def _build_workload(
         read=read,
         read_at=fields.read.at if fields.read else None,
         register=register,
+        contracts=fields.contracts,
     )
 
 

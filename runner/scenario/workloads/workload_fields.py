@@ -309,6 +309,10 @@ class WorkloadFields(Values):
     """Request that reads each write from other nodes once it is acknowledged, for ``no_stale_read``."""
     register_: RegisterFields | None = Field(None, alias="register")
     """Reads and compare-and-sets of a few shared keys for ``linearizable``."""
+    contracts: bool | None = None
+    """With the preset ``evm``: also deploy and call contracts, and compare how the nodes and versions execute
+    them. Default: true in the standard gate, otherwise false.
+    """
     rate: RateField | None = None
     """Total request rate across all nodes. Default: ``10/s``."""
     to: SetField | None = None

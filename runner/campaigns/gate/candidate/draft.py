@@ -81,6 +81,11 @@ class Draft:
         """Whether the network is known to have no second node."""
         return self.network.surveyed and sum(len(group.members) for group in self.groups) == 1
 
+    def set_workload(self, number: int, key: str, value: Any) -> None:
+        """Override a field of one workload."""
+        is_listed = isinstance(self.base.resolved["workload"], list)
+        self.sets[f"workload.{number}.{key}" if is_listed else f"workload.{key}"] = value
+
     def step(self, *kinds: str) -> tuple[RawStep, dict[str, Any]]:
         """Return the first step of one of these kinds, and its fault's fields. Raises Unadaptable."""
         for step in self.steps:

@@ -56,6 +56,9 @@ def on_candidate(
         _install(draft, has_upgrade=has_upgrade)
     if not draft.network.has_quorum:  # otherwise no quorum would owe any service during a fault
         draft.sets["network.quorum"] = ASSUMED_QUORUM
+    for number, load in enumerate(base.workload):
+        if load.send.signs and load.contracts is None:
+            draft.set_workload(number, "contracts", True)
     _widen_waivers(draft, {step.get("name") for step in steps})
     sets = {**draft.sets, "timeline": draft.steps, **({"expect": draft.expect} if draft.expect else {})}
     has_previous = draft.candidate.versions and not draft.candidate.at_halt

@@ -85,8 +85,7 @@ def _send_no_writes_to(wiped: Collection[str], draft: Draft) -> None:
     pool = Pool(nodes=tuple(nodes_of(draft.network)), rng=Random(0), quorum=draft.network.quorum)
     for number, load in enumerate(draft.base.workload):
         if load.find and (others := [name for name in select(load.to, pool) if name not in wiped]):
-            path = f"workload.{number}" if isinstance(draft.base.resolved["workload"], list) else "workload"
-            draft.sets[f"{path}.to"] = others
+            draft.set_workload(number, "to", others)
 
 
 def _is_set_up_later(draft: Draft, node: str, group: Group) -> bool:

@@ -17,17 +17,19 @@ import json
 import re
 import sys
 from collections import deque
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import count
 from math import ceil
 from time import monotonic
-from typing import Any, NamedTuple, TypeVar
+from typing import Any
 
 from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
-from faults.agent.monitor.queries.model import QueryResult, read_request
-from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.workload.evm.contract_sender import ContractSender
+from faults.agent.workload.evm.fees import MIN_GAS, Fees, Market
+from faults.agent.workload.evm.rpc import CALL_TIMEOUT_S, Failure, Resume, Rpc, Steps
 from faults.agent.workload.keys import Key, key_text
 from faults.agent.workload.outcomes import (
     ACKED,
@@ -38,7 +40,6 @@ from faults.agent.workload.outcomes import (
     ClientFailure,
     Outcome,
     Pooled,
-    ResponseClassifier,
 )
 from faults.agent.workload.program_transport import ProgramTransport
 from faults.agent.workload.request_template import RandomWords
@@ -46,8 +47,7 @@ from faults.agent.workload.request_template import RandomWords
 _POLL_S = 0.2
 _CHECK_S = 1.0
 """The interval at which fees and the node's transaction pool are checked, and transactions are resent."""
-_CALL_TIMEOUT_S, _SIGNER_TIMEOUT_S = 10.0, 60.0
-_MIN_GAS = 30_000
+_SIGNER_TIMEOUT_S = 60.0
 _POOL_SLOTS, _MAX_SENDERS = 16, 64
 """The transactions per sender that geth guarantees and reth allows in a pool, and a stream's most senders."""
 _FUNDED_BY_ANOTHER = re.compile(r"(?i)already|\bknown|replace|nonce.{0,8}low|oldnonce")
@@ -58,35 +58,20 @@ _FUNDS, _RESERVE = 20_000, 50
 """A sender's funds, and the balance at which it retires, in transactions at the highest price."""
 _RUN_SIGNER = "import os; exec(os.environ['EVM_SIGNER'])"
 
-R = TypeVar("R")
-Resume = Callable[[Any], None]
-Steps = Generator[Callable[[Resume], object], Any, R]
-"""A coroutine that yields the start of an operation, and is resumed with its result."""
-
-
-class _Failure(Exception):
-    """A call to the node or the signer has failed."""
-
-    def __init__(self, reason: str) -> None:
-        self.reason = reason
-
-
-class _Fees(NamedTuple):
-    price: int
-    """The gas price, or with a ``tip`` (EIP-1559) its upper limit."""
-    tip: int | None
-    gas: int = _MIN_GAS
-
 
 @dataclass
 class _Transaction:
     to: str
     value: int
     data: str
-    fees: _Fees
+    fees: Fees
     request: Key | None = None
     """The request that awaits its outcome, until ``deadline``."""
     deadline: float = 0.0
+    number: int | None = None
+    """The number of its write, until a loss of it has been counted."""
+    accepted: tuple[str, float] | None = None
+    """Its hash, and when it was sent to the node that returned that."""
     signed: str = ""
     resend_at: float = 0.0
     failure: str = "timeout"
@@ -99,12 +84,16 @@ class _Account:
     address: str = ""
     confirmed: int = 0
     """The highest transaction count that was seen at the confirmation depth."""
+    included: int = 0
+    """The highest transaction count that was seen in the latest block."""
     next_nonce: int = 0
     unconfirmed: dict[int, _Transaction] = field(default_factory=dict)
     is_resending: bool = False
 
 
 class _Signer(ProgramTransport):
+    max_line = 1 << 19  # a blob in hexadecimal
+
     def call(self, number: int, request: Any) -> None:
         line = b"%d %b\n" % (number, json.dumps(request).encode())
         self._submit((0, number), b"%d" % number, line, monotonic() + _SIGNER_TIMEOUT_S)
@@ -125,10 +114,8 @@ class EvmTransport:
         done: Callable[[Key, float, Outcome], None],
     ) -> None:
         self._loop, self._prefix, self._described, self._done = loop, prefix, described, done
-        self._node, settings = str(described["node"]), described["evm"]
-        read_request(self._node, described, most=None)  # raises Refused
+        self._rpc, settings = Rpc(loop, nodes, described), described["evm"]
         self._streams, self._depth = int(settings["streams"]), int(settings["behind"])
-        self._router, self._classifier = QueryRouter(loop, nodes), ResponseClassifier({"rpc": True})
         self._signatures: dict[int, Resume] = {}
         self._numbers = count()
         self._signer = _Signer(
@@ -136,7 +123,7 @@ class EvmTransport:
             nodes,
             RandomWords(0),
             {
-                "node": self._node,
+                "node": self._rpc.node,
                 "program": [sys.executable, "-c", _RUN_SIGNER],
                 "env": settings["env"],
                 "cwd": "/",
@@ -144,26 +131,32 @@ class EvmTransport:
             done=lambda key, _, outcome: self._signatures.pop(key[1])(outcome),
             compare=lambda _, text: (ACKED, text.decode()),
         )
-        self._chain, self._fees, self._lowest_price = 0, _Fees(0, None), 0
+        self._market = Market(self._rpc)
         self._funder = _Account("")
         self._index = int(described["stream"])
         """The number of the next sender."""
-        self._wanted_senders = min(_MAX_SENDERS, ceil(described.get("in_flight", 1) / _POOL_SLOTS))
+        self._wanted_senders: int = min(_MAX_SENDERS, ceil(described.get("in_flight", 1) / _POOL_SLOTS))
         self._senders: list[_Account] = []
         self._accounts: list[_Account] = []
         """The senders, and the retired senders for which requests still wait."""
-        self._price_floor: int | None = None
-        """The lowest gas price that the node has quoted. Its minimum price cannot be higher."""
-        self._funding_gas, self._funding_error = _MIN_GAS, ""
+        self._funding_gas, self._funding_error = MIN_GAS, ""
         self._queue: deque[tuple[Key, str, float]] = deque()
-        self._is_ready = self._has_spare = self._is_closed = False
+        self._is_ready = self._has_spare = False
         self._is_new = not described.get("number")
         """Whether the workload has just begun, and has had no funded sender at this node yet."""
         self._obstacle: str = UNFUNDED
         """Why queued requests are not sent."""
         self._state_error = ""
         """Why the node cannot report transaction counts at the confirmation depth."""
-        self._start(self._run())
+        self._dropped: list[tuple[int, float, float]] | None = None
+        """Each write that the pool has lost, when it was accepted, and when missed. None until the node has
+        shown that it counts pooled transactions."""
+        self._borrower: Resume | None = None
+        self._contracts = None
+        if turn := settings.get("contracts"):
+            self._contracts = ContractSender(self._rpc, self._market, self._sign, self._lend, prefix, *turn)
+            self._rpc.start(self._contracts.run())
+        self._rpc.start(self._run())
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
         """Send a write, or queue it until the node responds and has a funded sender."""
@@ -192,9 +185,36 @@ class EvmTransport:
 
     def close(self) -> None:
         """Stop sending, and kill the signer."""
-        self._is_closed = True
         self._signer.close()
-        self._router.close()
+        self._rpc.close()
+
+    def stop_contracts(self) -> None:
+        """Send no further contract transaction."""
+        if self._contracts:
+            self._contracts.is_stopped = True
+
+    def report(self, now: float) -> dict[str, Any]:
+        """Return the further fields of the stream's outcomes, with times in seconds before ``now``."""
+        fields: dict[str, Any] = {}
+        if self._dropped is not None:
+            fields["dropped"] = [
+                (n, round(now - start, 3), round(now - end, 3)) for n, start, end in self._dropped
+            ]
+            self._dropped = []
+        if self._contracts and self._contracts.rejections:
+            fields["rejected"], self._contracts.rejections = self._contracts.rejections, {}
+        return fields
+
+    def _lend(self) -> Steps[tuple[str, str]]:
+        def await_funding(resume: Resume) -> None:
+            self._borrower, self._has_spare = resume, False
+
+        account: _Account = yield await_funding
+        return account.name, account.address
+
+    @property
+    def _missing_accounts(self) -> int:
+        return self._wanted_senders - len(self._senders) + bool(self._borrower)
 
     def _settle(self, transaction: _Transaction, outcome: Outcome) -> None:
         request, transaction.request = transaction.request, None
@@ -217,11 +237,11 @@ class EvmTransport:
                     self._send_queued()
                 else:
                     self._obstacle = self._why_unfunded()
-            except _Failure as failure:
+            except Failure as failure:
                 self._is_ready, self._obstacle = False, failure.reason
                 while self._queue and failure.reason != "timeout":
                     self._done(self._queue.popleft()[0], monotonic(), (UNSENT, failure.reason))
-            yield from self._pause()
+            yield from self._rpc.pause(_POLL_S)
 
     def _why_unfunded(self) -> str:
         failures = (one.failure for nonce, one in self._funder.unconfirmed.items() if nonce <= self._index)
@@ -237,14 +257,14 @@ class EvmTransport:
         """Acknowledge the confirmed writes. Return whether the node lacks one that it had confirmed."""
         block, is_behind = "latest", False
         if self._depth:
-            block = hex(max(0, (yield from self._quantity("eth_blockNumber")) - self._depth))
+            block = hex(max(0, (yield from self._rpc.quantity("eth_blockNumber")) - self._depth))
         for account in self._accounts[:]:
             if not account.unconfirmed and account in self._senders[1:]:
                 continue
             try:
-                included, self._state_error = (yield from self._count(account, block)), ""
-            except _Failure as failure:
-                if not self._depth or not failure.reason.startswith("error"):
+                included, self._state_error = (yield from self._rpc.count(account.address, block)), ""
+            except Failure as failure:
+                if not self._depth or not failure.is_rejection:
                     raise
                 # A restarted node may lack old states until new blocks come, which may need transactions.
                 included, self._state_error = account.confirmed, failure.reason
@@ -258,44 +278,21 @@ class EvmTransport:
 
     def _check(self) -> Steps[None]:
         """Read the fees, resend what the node's pool lacks, and replace a sender that cannot continue."""
-        yield from self._read_fees()
+        own, data = self._funder.address, "0x" + key_text(self._prefix, (0, 0)).hex()
+        yield from self._market.read({"from": own, "to": own, "data": data}, is_waiting=self._is_waiting())
         yield from self._retire_senders()
         for account in self._accounts:
             yield from self._resend(account)
         if not self._has_spare:
             yield from self._fund()
 
-    def _read_fees(self) -> Steps[None]:
-        self._chain = self._chain or (yield from self._quantity("eth_chainId"))
-        price = yield from self._quantity("eth_gasPrice")
-        block = yield from self._call("eth_getBlockByNumber", "latest", False)
-        data = "0x" + key_text(self._prefix, (0, 0)).hex()
-        gas = yield from self._estimate_gas({"to": self._funder.address, "data": data}, self._fees.gas)
-        if not isinstance(block, dict) or block.get("baseFeePerGas") is None:
-            self._fees = _Fees(2 * price, None, gas)  # the price may rise before the next block
-            self._lowest_price = price
-            return
-        base_fee = _integer(block["baseFeePerGas"], "baseFeePerGas")
-        try:
-            tip = yield from self._quantity("eth_maxPriorityFeePerGas")
-        except _Failure:
-            tip = 0
-        # The tip alone covers a minimum price, however far the base fee falls. The current price would not
-        # do: nodes derive it from recent tips, so it would keep rising.
-        self._price_floor = min(price, self._price_floor or price)
-        tip = max(tip, price - base_fee, self._price_floor)
-        self._fees, self._lowest_price = _Fees(4 * max(base_fee, price) + tip, tip, gas), base_fee + tip
-
-    def _estimate_gas(self, call: Mapping[str, str], limit: int) -> Steps[int]:
-        """Return a gas limit for a call: ``limit``, unless the node says that it needs nearly as much."""
-        try:
-            needed = yield from self._quantity("eth_estimateGas", {"from": self._funder.address, **call})
-        except _Failure:
-            return limit
-        return limit if needed * 9 // 8 <= limit else needed * 5 // 4
+    def _is_waiting(self) -> bool:
+        """Return whether the node rejects an account's next transaction, or it has outlasted its timeout."""
+        nexts = filter(None, (one.unconfirmed.get(one.included) for one in (self._funder, *self._senders)))
+        return any(one.failure.startswith("error") or 0 < one.deadline < monotonic() for one in nexts)
 
     def _cost(self, transactions: int) -> int:
-        return transactions * self._fees.gas * max(1, self._fees.price)
+        return transactions * self._market.fees.gas * max(1, self._market.fees.price)
 
     def _retire_senders(self) -> Steps[None]:
         """Drop the senders that lack funds, or of which the node has lost a confirmed transaction."""
@@ -304,26 +301,39 @@ class EvmTransport:
             has_gap = yield from self._has_gap(sender)
             if has_gap and not has_paused:
                 self._is_ready, has_paused = False, True
-                yield from self._pause()  # after a reorg, transactions take a moment to return to the pool
+                yield from self._rpc.pause(
+                    _POLL_S
+                )  # after a reorg, transactions take a moment to return to the pool
                 has_gap = yield from self._has_gap(sender)
-            if has_gap or (yield from self._balance(sender)) < self._cost(len(sender.unconfirmed) + _RESERVE):
+            if has_gap or (yield from self._rpc.balance(sender.address)) < self._cost(
+                len(sender.unconfirmed) + _RESERVE
+            ):
                 self._senders.remove(sender)
                 self._is_ready = self._has_spare = False
 
     def _has_gap(self, sender: _Account) -> Steps[bool]:
-        return sender.confirmed > 0 and (yield from self._count(sender, "pending")) < sender.confirmed
+        return (
+            sender.confirmed > 0
+            and (yield from self._rpc.count(sender.address, "pending")) < sender.confirmed
+        )
 
     def _take_senders(self, paid: int) -> Steps[None]:
-        streams, wanted = self._streams, self._wanted_senders
-        while len(self._senders) < wanted and self._index < paid:
+        streams, wanted = self._streams, self._wanted_senders + bool(self._contracts)
+        while self._missing_accounts and self._index < paid:
             # On a chain with a history, the earlier nonces have paid others.
             self._index += max(0, (paid - self._index) // streams - wanted - 1) * streams
             name = self._name(self._index)
             account = _Account(name, (yield from self._sign(name)))
-            balance = yield from self._balance(account)
-            if balance >= self._cost(2 * _RESERVE) and not (yield from self._count(account, "pending")):
-                self._senders.append(account)
-                self._accounts.append(account)
+            balance = yield from self._rpc.balance(account.address)
+            if balance >= self._cost(2 * _RESERVE) and not (
+                yield from self._rpc.count(account.address, "pending")
+            ):
+                if self._borrower and self._senders:
+                    self._borrower(account)
+                    self._borrower = None
+                else:
+                    self._senders.append(account)
+                    self._accounts.append(account)
                 self._funding_error = ""
             elif (
                 not balance
@@ -339,18 +349,22 @@ class EvmTransport:
     def _fund(self) -> Steps[None]:
         """Take funded senders, and pay for those that are still missing, and for a spare one."""
         funder, streams = self._funder, self._streams
-        paid = yield from self._count(funder, "latest")
+        paid = yield from self._rpc.count(funder.address, "latest")
         yield from self._take_senders(paid)
-        nonces = range(paid, self._index + (self._wanted_senders - len(self._senders)) * streams + 1)
+        nonces = range(paid, self._index + self._missing_accounts * streams + 1)
         self._has_spare = not nonces
         if not nonces:
             return
-        balance = yield from self._balance(funder)
+        balance = yield from self._rpc.balance(funder.address)
         shares = (self._wanted_senders + 7) * streams
         value = min(self._cost(_FUNDS), balance // shares)
         if value >= self._cost(4 * _RESERVE):
-            transfer = {"to": (yield from self._sign("never funded")), "value": hex(value)}
-            self._funding_gas = yield from self._estimate_gas(transfer, self._funding_gas)
+            transfer = {
+                "from": funder.address,
+                "to": (yield from self._sign("never funded")),
+                "value": hex(value),
+            }
+            self._funding_gas = yield from self._rpc.gas_limit(transfer, self._funding_gas)
             fees = self._fees_of(funder)
             funder.unconfirmed = {
                 nonce: funder.unconfirmed.get(nonce) or _Transaction(self._name(nonce), value, "", fees)
@@ -360,10 +374,14 @@ class EvmTransport:
         elif not self._senders:
             needed = shares * self._cost(4 * _RESERVE)
             text = f"the account of 'key', {funder.address}, has {balance} wei: fund it with {needed} or more"
-            raise _Failure(ClientFailure(text))
+            raise Failure(ClientFailure(text))
 
-    def _fees_of(self, account: _Account) -> _Fees:
-        return self._fees._replace(gas=self._funding_gas) if account is self._funder else self._fees
+    def _fees_of(self, account: _Account) -> Fees:
+        return (
+            self._market.fees._replace(gas=self._funding_gas)
+            if account is self._funder
+            else self._market.fees
+        )
 
     def _name(self, index: int) -> str:
         """Name a sender. A stream that continues another cannot know which nonces that one has used."""
@@ -377,8 +395,10 @@ class EvmTransport:
             sender = min(self._senders, key=lambda one: len(one.unconfirmed) // (_POOL_SLOTS // 2))
             nonce = sender.next_nonce
             sender.next_nonce += 1
-            sender.unconfirmed[nonce] = _Transaction(sender.name, 0, key, self._fees, request, deadline)
-            self._start(self._send(sender, nonce, sender.unconfirmed[nonce]))
+            sender.unconfirmed[nonce] = _Transaction(
+                sender.name, 0, key, self._market.fees, request, deadline, request[1]
+            )
+            self._rpc.start(self._send(sender, nonce, sender.unconfirmed[nonce]))
         if self._queue:
             self._loop.at(monotonic() + 0.02, lambda: self._send_queued() if self._is_ready else None)
 
@@ -386,11 +406,15 @@ class EvmTransport:
         """Send the first transactions that the node's pool lacks, or whose fees have become too low."""
         if not account.unconfirmed or account.is_resending:
             return
-        included = yield from self._count(account, "latest")
-        pooled = yield from self._count(account, "pending")
+        included = yield from self._rpc.count(account.address, "latest")
+        pooled = yield from self._rpc.count(account.address, "pending")
+        if included < account.included:  # a reorg need not return transactions to the pool
+            for transaction in account.unconfirmed.values():
+                transaction.number = None
+        account.included = max(account.included, included)
         due = [(n, t) for n, t in account.unconfirmed.items() if n >= included and t.resend_at <= monotonic()]
         lacking = [(n, t) for n, t in due if n >= pooled or self._is_underpriced(account, t.fees)]
-        self._start(self._send_in_order(account, lacking[:_RESEND_LIMIT]))
+        self._rpc.start(self._send_in_order(account, lacking[:_RESEND_LIMIT]))
 
     def _send_in_order(self, account: _Account, transactions: list[tuple[int, _Transaction]]) -> Steps[None]:
         account.is_resending = True
@@ -398,71 +422,79 @@ class EvmTransport:
             if account.unconfirmed.get(nonce) is not transaction:  # confirmed meanwhile
                 continue
             if self._is_underpriced(account, transaction.fees):
-                # Nodes accept a replacement only if both fees are at least 10% higher.
-                (old_price, old_tip, _), (price, tip, gas) = transaction.fees, self._fees_of(account)
-                tip = None if tip is None else max(tip, (old_tip or 0) * 9 // 8 + 1)
-                transaction.fees, transaction.signed = _Fees(max(price, old_price * 9 // 8 + 1), tip, gas), ""
+                transaction.fees = self._fees_of(account).replacing(transaction.fees)
+                transaction.signed, transaction.accepted = "", None
+            lost = transaction.accepted if (yield from self._is_lost(account, nonce, transaction)) else None
             if not (yield from self._send(account, nonce, transaction)):
                 break
+            # A node that had it after all would have rejected it as known, or for its nonce.
+            if (
+                lost
+                and transaction.accepted != lost
+                and self._dropped is not None
+                and transaction.number is not None
+            ):
+                self._dropped.append((transaction.number, lost[1], monotonic()))
+                transaction.number = None
         account.is_resending = False
 
-    def _is_underpriced(self, account: _Account, fees: _Fees) -> bool:
-        _, tip, gas = self._fees_of(account)
-        return (
-            fees.price < self._lowest_price
-            or fees.gas < gas
-            or (fees.tip is not None and fees.tip < (tip or 0))
-        )
+    def _is_underpriced(self, account: _Account, fees: Fees) -> bool:
+        return self._market.is_underpriced(fees) or fees.gas < self._fees_of(account).gas
+
+    def _is_lost(self, account: _Account, nonce: int, transaction: _Transaction) -> Steps[bool]:
+        """Return whether the node lacks an accepted transaction that no common pool rule lets it evict."""
+        is_owed = account in self._senders and account.included <= nonce < account.included + _POOL_SLOTS
+        if not is_owed or transaction.accepted is None or transaction.number is None or self._dropped is None:
+            return False
+        try:
+            for pause_s in (0.0, _POLL_S):  # it may be on its way between the pool and a block
+                yield from self._rpc.pause(pause_s)
+                if (yield from self._rpc.count(account.address, "pending")) != nonce:
+                    return False
+        except Failure:
+            return False
+        try:
+            return not isinstance(
+                (yield from self._rpc.call("eth_getTransactionByHash", transaction.accepted[0])), dict
+            )
+        except Failure as failure:
+            return failure.is_rejection
+
+    def _watch_pool(self, account: _Account) -> Steps[None]:
+        """Find out whether the node counts pooled transactions. One that only forwards them does not."""
+        yield from self._rpc.pause(0.05)
+        with suppress(Failure):
+            pooled = yield from self._rpc.count(account.address, "pending")
+            if pooled > (yield from self._rpc.count(account.address, "latest")):
+                self._dropped = self._dropped or []
 
     def _send(self, account: _Account, nonce: int, transaction: _Transaction) -> Steps[bool]:
         """Send a transaction. Return False if the node did not respond."""
         responded = True
-        transaction.resend_at = monotonic() + _CALL_TIMEOUT_S
-        fields = {"from": account.name, "nonce": nonce, "chain": self._chain}
+        transaction.resend_at = monotonic() + CALL_TIMEOUT_S
+        fields = {"from": account.name, "nonce": nonce, "chain": self._market.chain}
         fields |= {"to": transaction.to, "value": transaction.value, "data": transaction.data}
         try:
             transaction.signed = transaction.signed or (
                 yield from self._sign(fields | transaction.fees._asdict())
             )
-            yield from self._call("eth_sendRawTransaction", transaction.signed)
+            sent_at = monotonic()
+            transaction.accepted = (
+                (yield from self._rpc.call("eth_sendRawTransaction", transaction.signed)),
+                sent_at,
+            )
             transaction.failure = Pooled("timeout: accepted, but not confirmed by a block")
-        except _Failure as failure:
+            if self._dropped is None and nonce < _POOL_SLOTS:
+                self._rpc.start(self._watch_pool(account))
+        except Failure as failure:
             responded = failure.reason != "timeout"
             if not isinstance(transaction.failure, Pooled):
                 transaction.failure = failure.reason
         transaction.resend_at = monotonic() + _CHECK_S
         return responded
 
-    def _count(self, account: _Account, block: str) -> Steps[int]:
-        return self._quantity("eth_getTransactionCount", account.address, block)
-
-    def _balance(self, account: _Account) -> Steps[int]:
-        return self._quantity("eth_getBalance", account.address, "latest")
-
-    def _quantity(self, method: str, *params: Any) -> Steps[int]:
-        return _integer((yield from self._call(method, *params)), method)
-
-    def _call(self, method: str, *params: Any) -> Steps[Any]:
-        """Return the result of a JSON-RPC call. Raises _Failure."""
-        post = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
-        query = read_request(self._node, {**self._described, "post": post}, most=None)
-
-        def start(resume: Resume) -> None:
-            self._loop.at(monotonic() + _CALL_TIMEOUT_S, self._router.ask(query, 0, resume).expire)
-
-        result: QueryResult = yield start
-        kind, reason = (
-            self._classifier.judge(result.status, result.body) if result.status else ("", result.why)
-        )
-        if kind != ACKED:
-            raise _Failure(reason)
-        try:
-            return json.loads(result.body)["result"]
-        except (ValueError, LookupError, TypeError):
-            raise _Failure(f"{method} has no result") from None
-
     def _sign(self, request: Any) -> Steps[str]:
-        """Return the signer's response. Raises _Failure."""
+        """Return the signer's response. Raises Failure."""
         number = next(self._numbers)
 
         def start(resume: Resume) -> None:
@@ -471,29 +503,5 @@ class EvmTransport:
 
         kind, text = yield start
         if kind != ACKED:
-            raise _Failure(ClientFailure(f"the signer failed: {text}"))
+            raise Failure(ClientFailure(f"the signer failed: {text}"))
         return str(text)
-
-    def _pause(self) -> Steps[None]:
-        yield lambda resume: self._loop.at(monotonic() + _POLL_S, lambda: resume(None))
-
-    def _start(self, steps: Steps[Any], result: Any = None) -> None:
-        """Run a coroutine up to its next operation. The event loop resumes it."""
-        if self._is_closed:
-            return
-        try:
-            operation = steps.send(result)
-        except StopIteration:
-            return
-
-        def resume(value: Any) -> None:
-            self._loop.at(0.0, lambda: self._start(steps, value))
-
-        operation(resume)
-
-
-def _integer(quantity: Any, source: str) -> int:
-    try:
-        return int(quantity, 16)
-    except (TypeError, ValueError):
-        raise _Failure(f"{source} is not a hexadecimal number") from None

@@ -1,114 +1,12 @@
 """Nonces, fees and funding of the EVM client, against a simulated chain in simulated time."""
 
-import heapq
-import json
-from itertools import count
-from types import SimpleNamespace
-
 import pytest
 
-from faults.agent.monitor.event_loop import MonitorTimer
-from faults.agent.monitor.queries.model import Exchange, QueryResult
-from faults.agent.workload import evm_transport
 from faults.agent.workload.outcomes import ACKED, UNKNOWN, UNSENT, ClientFailure, Pooled
+from tests.agent.workload.evm.world import TIMEOUT_S, decode
 from tests.builders.evm_chain import Chain, Transaction
 
 pytestmark = pytest.mark.quick
-TIMEOUT_S = 5.0
-
-
-def decode(raw):
-    fields = json.loads(raw)
-    sender, to = f"@{fields['from']}", f"@{fields['to']}"
-    return Transaction(
-        sender, fields["nonce"], fields["price"], to, *map(fields.get, ("value", "data", "gas", "tip"))
-    )
-
-
-class Signer:
-    def __init__(self, *_, done, compare):
-        self.done = done
-
-    def call(self, number, request):
-        self.done((0, number), 0, (ACKED, f"@{request}" if isinstance(request, str) else json.dumps(request)))
-
-    look = close = lambda *_: None
-
-
-class World:
-    """Is the clients' event loop and HTTP client. Node i serves ``chains[i]``, or is down if that is None."""
-
-    def __init__(self, monkeypatch):
-        self.now, self.timers, self.order, self.outcomes = 0.0, [], count(), {}
-        self.loses = lambda method: ""
-        monkeypatch.setattr(evm_transport, "monotonic", lambda: self.now)
-        monkeypatch.setattr(evm_transport, "_Signer", Signer)
-        monkeypatch.setattr(
-            evm_transport, "QueryRouter", lambda *_: SimpleNamespace(ask=self.ask, close=lambda: None)
-        )
-
-    def start(self, *chains, behind=0, **more):
-        self.chains, self.behind = list(chains), behind
-        self.clients = [self.client(stream, **more) for stream in range(len(chains))]
-        self.run(2, send=False)
-        return self.run(3)
-
-    def client(self, stream, **more):
-        settings = {"streams": len(self.chains), "behind": self.behind, "env": {}}
-        described = {"node": str(stream), "port": 1, "stream": stream, "evm": settings, **more}
-        return evm_transport.EvmTransport(self, None, "st", described, self.done)
-
-    def done(self, request, _at, outcome):
-        assert str(request) not in self.outcomes
-        self.outcomes[str(request)] = outcome
-
-    def at(self, when, call):
-        heapq.heappush(self.timers, (when, next(self.order), timer := MonitorTimer(call)))
-        return timer
-
-    def ask(self, query, _timeout, done):
-        exchange, chain = Exchange(query, done), self.chains[int(query.node)]
-        call = json.loads(query.data.partition(b"\r\n\r\n")[2])
-        lost = self.loses(call["method"])
-        if chain is None or lost == "request":
-            exchange.settle(QueryResult(0, why="refused"))
-        else:
-            response = QueryResult(0, 200, json.dumps(chain.respond(call)).encode())
-            exchange.settle(QueryResult(0, why="reset") if lost else response)
-        return exchange
-
-    def run(self, seconds, *, send=True, seal=True):
-        """Send two writes a second to each node, and seal as often. Return the requests."""
-        sent = []
-        for _ in range(int(2 * seconds)):
-            for stream, client in enumerate(self.clients):
-                if send:
-                    request = (stream, next(self.order))
-                    sent.append(str(request))
-                    client.ask(request, str(request).encode(), self.now + TIMEOUT_S)
-                client.look(self.now)
-            end = self.now + 0.5
-            while self.timers[0][0] <= end:
-                when, _, timer = heapq.heappop(self.timers)
-                self.now = max(self.now, when)
-                timer.call()
-            self.now = end
-            for chain in filter(None, dict.fromkeys(self.chains) if seal else ()):
-                chain.seal()
-        return sent
-
-    def kinds(self, requests):
-        self.run(TIMEOUT_S + 1, send=False)
-        return {self.outcomes[request][0] for request in requests}
-
-    @property
-    def acknowledged(self):
-        return {request for request, (kind, _) in self.outcomes.items() if kind == ACKED}
-
-
-@pytest.fixture
-def world(monkeypatch):
-    return World(monkeypatch)
 
 
 @pytest.fixture(params=[True, False], ids=["eip-1559", "legacy"])
@@ -320,3 +218,62 @@ def test_fees_stay_ahead_of_a_price_that_rises_with_every_block(world, chain):
 
     chain.seal = seal_at_a_higher_price
     assert world.kinds(world.run(3)) == {ACKED}
+
+
+@pytest.mark.parametrize("percent", [100, 110])
+def test_price_without_a_base_fee_does_not_chase_a_quote_that_follows_it(world, percent):
+    chain = Chain("@", decode, london=False)
+    chain.eth_gasPrice = lambda: hex(chain.received[-1].price * percent // 100 if chain.received else 1000)
+    assert world.kinds(world.start(chain) + world.run(20)) == {ACKED}
+    assert {tx.price for tx in chain.received} == {2000}
+
+
+def test_price_follows_a_minimum_that_rises_a_little(world, chain):
+    world.start(chain)
+    chain.min_price = 2300
+    world.run(2 * TIMEOUT_S)
+    assert world.kinds(world.run(2)) == {ACKED}
+
+
+def dropped(world):
+    world.run(TIMEOUT_S, send=False)
+    losses = world.clients[0].report(world.now).get("dropped")
+    return losses and sorted(str((0, number)) for number, *_ in losses)
+
+
+@pytest.mark.parametrize("part", [slice(None), slice(1), slice(1, None, 2), slice(0)])
+def test_each_dropped_transaction_is_counted_once(world, chain, part):
+    world.start(chain)
+    world.run(3, seal=False)
+    lost = [chain.pool.pop(key).data for key in sorted(chain.pool)[part]]
+    assert dropped(world) == sorted(lost)
+
+
+def test_transaction_that_the_node_still_knows_is_not_dropped(world, chain):
+    world.start(chain)
+    world.run(2, seal=False)
+    chain.pool.clear()
+    chain.eth_getTransactionByHash = lambda _: {}
+    assert dropped(world) == []
+
+
+def test_evicted_cheap_transaction_is_not_dropped(world, chain):
+    world.start(chain)
+    world.run(2, seal=False)
+    chain.price, chain.pool = 10 * chain.price, {}
+    assert dropped(world) == []
+
+
+def test_transaction_of_an_orphaned_block_is_not_dropped(world, chain):
+    world.start(chain, behind=6)
+    world.run(3)
+    del chain.blocks[-4:]
+    assert dropped(world) == []
+
+
+def test_pool_of_a_node_that_only_forwards_is_not_observed(world, chain):
+    count = chain.eth_getTransactionCount
+    chain.eth_getTransactionCount = lambda address, tag: count(address, tag.replace("pending", "latest"))
+    world.start(chain)
+    world.run(3, seal=False)
+    assert dropped(world) is None
