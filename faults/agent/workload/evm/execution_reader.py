@@ -65,19 +65,22 @@ class ExecutionReader:
         return {key: value for key, value in fields.items() if value}
 
     def _run(self) -> Steps[None]:
+        receipts: deque[tuple[Results, dict[str, Any]]] = deque(maxlen=_MAX_BACKLOG)
         while True:
             try:
                 yield from self._read_blocks()
-                receipts = yield from self._read_receipts()
-                # The calls come first, because they show whether a fork explains a new result.
-                is_new = any(
+                receipts += yield from self._read_receipts()
+                # Before a new result is reported, the calls show whether a fork explains it.
+                if any(
                     self._last_receipts.get(one["suite"], results) != results for results, one in receipts
-                )
-                if is_new or monotonic() > self._calls_due:
+                ):
                     yield from self._repeat_calls()
-                for results, fields in receipts:
+                while receipts:
+                    results, fields = receipts.popleft()
                     self._last_receipts[fields["suite"]] = results
                     self._record(results, fields)
+                if monotonic() > self._calls_due:
+                    yield from self._repeat_calls()
             except (Failure, *_MALFORMED):
                 self._calls_due = float("-inf")
             yield from self._rpc.pause(_POLL_S)
