@@ -19,6 +19,7 @@ NAMES = sorted(file.stem.removeprefix("bench_") for file in HERE.glob("bench_*.p
 SMALL = {
     "activities": "1",
     "cluster": "4",
+    "contracts": "4",
     "deploy": "--trials 2 --pause 3",
     "election": "--times 1 --crashes 1",
     "explore": "forgets-peers --budget 1 --jobs 1",
@@ -50,6 +51,7 @@ SMALL = {
 MARKS = {
     **dict.fromkeys(["cli", "graph", "journal", "judged_load", "page", "steps"], ()),
     "cluster": [pytest.mark.root, pytest.mark.cluster],
+    "contracts": [pytest.mark.root, needs("geth")],
     "deploy": [pytest.mark.root, needs("etcd"), needs("docker-compose")],
     "election": [pytest.mark.root, needs("etcd")],
     "fault_rate": [pytest.mark.root, needs("etcd")],
