@@ -86,6 +86,8 @@ class Protocol(Values):
     """The default recovery deadline. It is ignored if the network does not declare its unit."""
     durable_height: bool = False
     """Whether ``height`` never decreases, not even after a crash."""
+    volatile_finality: bool = False
+    """Whether a killed node may resume from an older final block, and then regain the same blocks."""
     blocks: Literal["always", "on_demand"] | None = None
     """Whether the chain grows without transactions. Default: as the steady state shows."""
     optional: NamesField = ()

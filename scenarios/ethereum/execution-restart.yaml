@@ -10,7 +10,5 @@ expect:
   - {after: stop, within: 3 epochs, that: [synced, {agree: head}, layers_agree], name: heads}
   - {after: stop, within: 5 epochs, that: fresh_final, name: finality}
   - {after: stop, within: 5 epochs, that: [proposed, prefix_intact], name: participation}
-  # The network waives rollbacks of a killed geth. After SIGTERM, it must keep its finalized block.
-  - {always: {never_back: {fact: finalized, of: el}}, name: durability}
   # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
   - {always: {is: slashed == 0, of: cl}, missing: 10%, name: slashing}

@@ -58,4 +58,3 @@ nodes:
         config_only: true
         run: [validator, --config-file, validator.conf, --datadir, $data, --beacon-rpc-provider, $cl.address:4000,
           --interop-num-validators, 4, --interop-start-index, $(4*(participant-1)), --chain-config-file, $run/electra.conf]
-waive: {check: never_back, nodes: el, steps: [kill, restart, power_loss], reason: a killed geth forgets its latest finalized block}

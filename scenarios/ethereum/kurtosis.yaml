@@ -20,4 +20,3 @@ nodes:
       - {http: /eth/v1/beacon/genesis, ports: {http: 4000}, every: 10s, timeout: 3s, facts: {genesis_time: data.genesis_time}}
   - group: vc
     find: {labels: {ethereum-package.client-type: validator}}
-waive: {check: never_back, nodes: el, steps: [kill, restart, power_loss], reason: a killed geth forgets its latest finalized block}

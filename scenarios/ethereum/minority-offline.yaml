@@ -12,7 +12,5 @@ expect:
   - {after: crash, within: 4 epochs, that: [synced, {agree: head}, layers_agree], name: heads}
   - {after: crash, within: 7 epochs, that: fresh_final, name: finality}
   - {after: crash, within: 7 epochs, that: [proposed, prefix_intact], name: participation}
-  # The network waives rollbacks of every geth during a kill. Only the killed ones need that.
-  - {always: {never_back: {fact: finalized, of: el, but: crash}}, name: durability}
   # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
   - {always: {is: slashed == 0, of: cl}, missing: 10%, name: slashing}

@@ -37,4 +37,3 @@ nodes:
     count: 4
     run: [sh, ./client.sh, vc, $participant]
     env: {RUN: $run, DATA: $data, CL: $cl.address}
-waive: {check: never_back, nodes: el, steps: [kill, restart, power_loss], reason: a killed geth forgets its latest finalized block}

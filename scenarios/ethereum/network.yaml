@@ -36,4 +36,3 @@ nodes:
     count: 4
     run: [validator, --config-file, validator.conf, --datadir, $data, --beacon-rpc-provider, $cl.address:4000,
       --interop-num-validators, 4, --interop-start-index, $(4*(participant-1))]
-waive: {check: never_back, nodes: el, steps: [kill, restart, power_loss], reason: a killed geth forgets its latest finalized block}

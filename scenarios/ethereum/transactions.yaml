@@ -16,7 +16,5 @@ expect:
   - {after: faults, within: 4 epochs, that: [synced, {agree: head}, layers_agree], name: heads}
   - {after: faults, within: 7 epochs, that: fresh_final, name: finality}
   - {after: faults, within: 7 epochs, that: [proposed, prefix_intact], name: participation}
-  # The network waives rollbacks of a killed geth. After SIGTERM, it must keep its finalized block.
-  - {always: {never_back: {fact: finalized, of: el}}, name: durability}
   # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
   - {always: {is: slashed == 0, of: cl}, missing: 10%, name: slashing}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from math import inf
 from operator import itemgetter
 from typing import TYPE_CHECKING
 
@@ -12,6 +13,7 @@ from runner.judge.observed.visibility import STARTUP_GRACE_S
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
     from runner.judge.observed.confirmations import Denial
+    from runner.judge.observed.placement import Process
 
 
 class Succession:
@@ -52,6 +54,36 @@ class Succession:
         return max(
             (one.predecessor_until for one in successors if one.predecessor_until < date), default=None
         )
+
+    def is_first_after_kill(self, since: float, date: float) -> bool:
+        """Return whether a value is the first after a kill. ``since`` is the date of the previous value."""
+        view, node = self._view, self._node
+        series = view.memory.series(self._fact).get(node)
+        for process in self._after_kills():
+            if since <= process.started and process.predecessor_until < date:
+                # After a restart between two polls, the new process may have repeated the previous value.
+                polled = view.first_after(node, self._fact, process.started)
+                if date <= polled or series is None or series.at(polled) is None:
+                    return True
+        return False
+
+    def was_replaying(self, start: float, end: float) -> bool:
+        """Return whether, at some time in a period, the node had yet to regain its value after a kill."""
+        reports = self._view.memory.whole().values(self._fact, self._node, -inf)
+        for process in self._after_kills():
+            former = max((value for t, value in reports if t <= process.predecessor_until), default=-inf)
+            is_back = any(process.started < t <= start and value >= former for t, value in reports)
+            if former > -inf and process.started <= end and not is_back:
+                return True
+        return False
+
+    def _after_kills(self) -> list[Process]:
+        """Return the processes whose predecessor completed no graceful stop."""
+        view, node = self._view, self._node
+        stops = {
+            one.began for one in view.memory.processes.graceful_stops if one.node == node and not one.forced
+        }
+        return [one for one in view.successors(node) if one.predecessor_stopped not in stops]
 
     def has_reached(self, value: float) -> bool:
         """Return whether the present process itself has been at a value that the node once reported."""

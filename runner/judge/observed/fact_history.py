@@ -205,6 +205,10 @@ class FactHistory:
         self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
         """Facts and time → the cached result of ``highest``."""
 
+    def whole(self) -> FactHistory:
+        """Return the history of all layers' nodes."""
+        return self
+
     def with_layers(self) -> tuple[FactHistory, ...]:
         """Return this history and those of its layers."""
         return self, *self.by_layer.values()

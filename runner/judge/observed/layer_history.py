@@ -53,6 +53,10 @@ class LayerHistory(FactHistory):
     def __getattr__(self, name: str) -> Any:
         return getattr(self._full_history, name)
 
+    def whole(self) -> FactHistory:
+        """Return the history of all layers' nodes."""
+        return self._full_history
+
     def _layer_facts(self, by_fact: Mapping[str, Value]) -> dict[str, Value]:
         """Return the entries of this layer, without the layer's prefix in their keys."""
         return {key.removeprefix(self.prefix): v for key, v in by_fact.items() if key.startswith(self.prefix)}

@@ -6,7 +6,7 @@ about: >-
 source: https://ethereum.github.io/execution-apis
 tried: live
 ran_against: go-ethereum 1.13.15 and 1.17.5
-protocol: {optional: finalized}
+protocol: {optional: finalized, volatile_finality: true}
 observe:
   - rpc: eth_getBlockByNumber
     params: [latest, false]

@@ -526,13 +526,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             for node in view.ran(self, self.fact)
         }
         all_decreases = view.memory.decreases.get(self.fact, ())
-        in_window = [
-            one
-            for one in all_decreases
-            if one.node in nodes and view.claimed(one.node).has_report(one.t, self.fact)
-        ]
-        # A restarted node may go back to the last finalized block that it had stored.
-        decreases = [decrease for decrease in in_window if not self._is_resumption(view, decrease)]
+        rollbacks = [(one.node, text) for one in self._decreases(view) if (text := self._rollback(view, one))]
         decreased_nodes = {decrease.node for decrease in all_decreases}
         # If two nodes had different blocks at height 5, but the same block at height 8, one of them must have
         # replaced its block at height 5. It is unknown which one, so both get a gap.
@@ -542,20 +536,31 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
                 text = f"may have replaced its block at height {height}, where nodes on its chain had another"
                 nodes[node] = (Observed.GAP, text)
         # In reverse, so that a node's earliest decrease is the one that remains.
-        for decrease in reversed(decreases):
-            nodes[decrease.node] = (
-                Observed.MISMATCH,
-                f"{self.fact} {decrease.text} at {view.at(decrease.t)}",
-            )
+        nodes |= {node: (Observed.MISMATCH, text) for node, text in reversed(rollbacks)}
         return Evidence(
             summary=f"{self.fact} never went back",
             nodes=nodes,
             share=self.share,
             gaps=(no_growth(self.fact, ledger),) if ledger and ledger.max_height == 0 else (),
             caveats=audit_caveats(view, self.fact),
-            distance=float(len(decreases)),
+            distance=float(len(rollbacks)),
             unit="times",
         )
+
+    def _decreases(self, view: View) -> list[Decrease]:
+        decreases = view.memory.decreases.get(self.fact, ())
+        nodes = set(view.ran(self, self.fact) if decreases else ())
+        return [
+            one
+            for one in decreases
+            if one.node in nodes and view.claimed(one.node).has_report(one.t, self.fact)
+        ]
+
+    def _rollback(self, view: View, decrease: Decrease) -> str:
+        """Describe a decrease, unless it is excused."""
+        if self._is_resumption(view, decrease):
+            return ""
+        return f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
 
     def _is_resumption(self, view: View, decrease: Decrease) -> bool:
         """Return whether a decrease is harmless, because a restarted node resumed from its stored state.

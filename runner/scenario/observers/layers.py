@@ -38,7 +38,14 @@ def _declaration(queries: Sequence[Observe]) -> Declaration:
         units |= query.units
     if "head" in layered:  # the height of ``head`` stands in for ``height``
         layered.add("height")
-    return Declaration(layer_of(queries), _facts(queries), frozenset(layered), units)
+    protocols = [query.protocol for query in queries if query.protocol]
+    return Declaration(
+        layer_of(queries),
+        _facts(queries),
+        frozenset(layered),
+        units,
+        has_volatile_finality=any(one.volatile_finality for one in protocols),
+    )
 
 
 def _facts(queries: Sequence[Observe]) -> frozenset[str]:

@@ -9,6 +9,7 @@ from faults.fields import Duration
 from runner.predicates.chain.chain_safety import NeverBack, NoConflict
 from runner.predicates.chain.progress import Progress
 from runner.predicates.standard.chain_survival import UNTESTED, KeepsChain
+from runner.predicates.standard.finality import RegainsFinality
 from runner.predicates.standard.recovery import KeepsUp
 from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.waivers import waivers_of
@@ -89,7 +90,8 @@ def no_conflict(scenario: Scenario) -> Iterator[Condition]:
 
 def never_back(scenario: Scenario) -> Iterator[Condition]:
     """Watch ``finalized``, or else a durable ``height``."""
-    yield from on_fact(scenario, NeverBack, "finalized")
+    deadline = Duration(deadline_of(scenario).seconds)
+    yield from on_fact(scenario, RegainsFinality, "finalized", deadline=deadline)
     yield from on_fact(scenario, NeverBack, "height", _durable_facts)
 
 

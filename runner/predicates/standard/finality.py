@@ -1,0 +1,84 @@
+"""Whether final blocks stay final, at clients that may have to regain them after a kill."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from math import inf, nextafter
+
+from faults.fields import DurationField
+from runner.judge.decision import after_fault
+from runner.judge.decision.blackouts import blackouts
+from runner.judge.decision.succession import Succession
+from runner.judge.decision.view import View
+from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
+from runner.judge.findings.share import names
+from runner.judge.observed.fact_history import Decrease
+from runner.judge.observed.visibility import resolution_s
+from runner.predicates.chain.chain_safety import NeverBack
+
+
+class RegainsFinality(NeverBack):
+    """``never_back`` that lets a killed node with ``volatile_finality`` start low, if its blocks return."""
+
+    deadline: DurationField
+
+    def examine(self, view: View) -> Evidence:
+        """Add a caveat that names the nodes which needed the allowance."""
+        evidence = super().examine(view)
+        resumed = sorted({node for node, (outcome, _) in self._replays(view) if outcome is Observed.MATCH})
+        text = f"{names(resumed)} resumed from an older final block after a kill, and caught up"
+        return replace(evidence, caveats=(*evidence.caveats, text)) if resumed else evidence
+
+    def unchecked(self, view: View) -> dict[str, NodeEvidence]:
+        """Return the nodes that have yet to regain their blocks."""
+        return {node: one for node, one in self._replays(view) if one[0] is not Observed.MATCH}
+
+    def _rollback(self, view: View, decrease: Decrease) -> str:
+        if (replay := self._replay(view, decrease)) is None:
+            return super()._rollback(view, decrease)
+        outcome, text = replay
+        return text if outcome is Observed.MISMATCH else ""
+
+    def _replays(self, view: View) -> list[tuple[str, NodeEvidence]]:
+        return [(one.node, replay) for one in self._decreases(view) if (replay := self._replay(view, one))]
+
+    def _replay(self, view: View, decrease: Decrease) -> NodeEvidence | None:
+        """Return what became of the blocks that a kill took; None if no kill explains the decrease."""
+        node, t = decrease.node, decrease.t
+        if decrease.is_replacement or not view.memory.layers.of(node).has_volatile_finality:
+            return None
+        fall = super()._rollback(view, decrease)
+        (since, former), *later = view.memory.values(self.fact, node, nextafter(t, -inf))
+        was_killed = Succession(view, node, self.fact).is_first_after_kill(since, t)
+        if not (fall and (was_killed or self._follows_replay(view, node, t))):
+            return None
+        deadline_s = self.deadline.seconds(view.units)
+        if (height := self._replaced_height(view, node, former)) is not None:
+            return Observed.MISMATCH, f"{fall}, and block {height} was replaced"
+        if any(one.start <= t <= one.end and one.loss(deadline_s) for one in blackouts(view)):
+            return Observed.MISMATCH, f"{fall}, and no node had kept the chain"
+        if any(value >= former for _, value in later):
+            return Observed.MATCH, fall
+        text = f"{fall}, and has not returned to {former:.15g}"
+        owed_from = after_fault.owing(view, [node], after_fault.NOT_SERVING).get(node)
+        if owed_from is None or any(start <= view.now.t < end for start, end in view.memory.faults):
+            return Observed.GAP, text
+        return Observed.PENDING if view.now.t < owed_from + deadline_s else Observed.MISMATCH, text
+
+    def _follows_replay(self, view: View, node: str, t: float) -> bool:
+        """An execution client repeats the final block of its consensus client, also while that replays."""
+        layers = view.memory.layers
+        start = t - view.memory.visibility.poll_interval_s(self.fact) - resolution_s(view.sample_s)
+        return layers.of(node).layer == "execution" and any(
+            Succession(view, partner, self.fact).was_replaying(start, t)
+            for partner in layers.partners(node)
+            if layers.of(partner).layer == "consensus" and layers.of(partner).has_volatile_finality
+        )
+
+    def _replaced_height(self, view: View, node: str, former: float) -> int | None:
+        """The ledger forgets a node's blocks above a fallen tip, so their replacement is no ``Decrease``."""
+        if ledger := view.memory.ledgers.get(self.fact):
+            for height in ledger.forked:
+                if height <= former and sum(node in by for by in ledger.rivals(height).values()) > 1:
+                    return int(height)
+        return None
