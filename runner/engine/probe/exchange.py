@@ -34,7 +34,7 @@ class Exchange:
     """The HTTP status; None for other transports, and without a response."""
     response: str | None = None
     outcome: str = ""
-    """The meaning of the response to a workload request."""
+    """The meaning of the response, where its facts do not show it."""
     error: str = ""
     facts: Mapping[str, Any] = field(default_factory=dict)
     missing: Mapping[str, MissingFact] = field(default_factory=dict)

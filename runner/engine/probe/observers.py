@@ -10,6 +10,7 @@ from runner.engine.observe.node_facts import OWN_LIMITS, facts_at
 from runner.engine.observe.queries import NodeQuery, at_height
 from runner.engine.probe.client import ProbeClient
 from runner.engine.probe.exchange import Exchange, MissingFact, exchange_of
+from runner.engine.probe.instant_finality import revised_tag_queries
 from runner.observers.client_output import parse_output
 from runner.observers.facts import is_optional, json_paths
 from runner.observers.observer import InvalidResponse, Reading
@@ -45,6 +46,7 @@ class ObserverProbe:
                 [(query, entry, self._height(query, blocks_back)) for query, entry in pending]
             )
             pending = [(query, entry) for query, entry in pending if not results[query.key].ok]
+        results |= revised_tag_queries([query for query, _ in queries], results)
         exchanges = [results.get(query.key) or self._unpolled(query) for query, _ in queries]
         return _without_facts_provided_elsewhere(exchanges)
 
