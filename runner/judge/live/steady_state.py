@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from math import inf
 
 from runner.judge.decision.observations import no_response
+from runner.judge.decision.standstill import Standstill, standstill
 from runner.judge.findings.share import grouped
 from runner.judge.judge import view_of
 from runner.judge.live.live_recovery import NOTHING_SEEN, SLACK_S
@@ -36,6 +37,7 @@ class SteadyStatus:
     failed: bool = False
     reason: str = ""
     learnt: Mapping[str, float] = field(default_factory=dict)
+    standstill: Standstill | None = None
 
 
 @dataclass
@@ -127,17 +129,24 @@ class SteadyState:
             return SteadyStatus(reached=True)
         deadline = (self._run.history.first_sample or now) + within_s
         if now > deadline and (streak.since is None or streak.since > deadline):
-            reason = f"{expectation.name}: not met within {within_s:g} s: {streak.unmet.reason}"
+            halt = self._standstill() if self._run.scenario.workload else None
+            unmet = f"{halt}; {streak.unmet.reason}" if halt else streak.unmet.reason
+            reason = f"{expectation.name}: not met within {within_s:g} s: {unmet}"
             if expectation.standard:
                 reason = (
-                    f"the standard checks were not met within {within_s:g} s: {streak.unmet.reason}; if that "
+                    f"the standard checks were not met within {within_s:g} s: {unmet}; if that "
                     "is normal for this network, raise 'recovery', or add the check to 'waive'"
                 )
-            return SteadyStatus(reached=False, failed=True, reason=reason)
+            return SteadyStatus(reached=False, failed=True, reason=reason, standstill=halt)
         if streak.since is None:
             return SteadyStatus(reached=False, reason=streak.last.reason)
         reason = f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"
         return SteadyStatus(reached=False, reason=reason)
+
+    def _standstill(self) -> Standstill | None:
+        """Without a block interval, ``progress`` is only unknown, so a failing workload would hide it."""
+        snapshot = self._run.history.snapshot
+        return standstill(self._run.timeline_view(snapshot)) if snapshot else None
 
     def _steady_by_responses(self, now: float) -> SteadyStatus:
         """Check the steady state of a scenario without ``before`` expectations: all nodes must respond."""

@@ -26,6 +26,7 @@ class Declaration:
     """The ``facts`` that belong to the layer. The others mean the same in every layer."""
     units: Mapping[str, str] = field(default_factory=dict)
     has_volatile_finality: bool = False
+    grows_on_demand: bool = False
 
     def provides(self, fact: str) -> bool:
         """Return whether a query provides a fact. The height of ``head`` stands in for ``height``."""

@@ -134,7 +134,7 @@ def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Ev
             *rules.per_fault("successful operations", _count_by_fault(succeeded, view)),
         ),
         gaps=(
-            *_failed_controls(load, history),
+            *_failed_controls(load, history, view),
             *_unshared_store_gaps(load, succeeded),
             *_silences(load, succeeded, view, read_times, recovering),
         ),
@@ -183,13 +183,13 @@ def _describe(anomaly: Anomaly, view: View) -> str:
     return f"key {anomaly.key} is not linearizable, {PROBLEMS[anomaly.kind]}: {'; '.join(texts)}"
 
 
-def _failed_controls(load: WorkloadHistory, history: RegisterHistory) -> Iterator[Gap]:
+def _failed_controls(load: WorkloadHistory, history: RegisterHistory, view: View) -> Iterator[Gap]:
     """Yield a gap for each sign that the test itself did not work, so that a clean history proves nothing.
 
     For example, a history in which no write succeeded is trivially linearizable.
     """
     if not any(operation.kind != READ and operation.outcome == OK for operation in history.operations):
-        yield Gap("no write was acknowledged", rules.CHECK_SEND)
+        yield Gap("no write was acknowledged", rules.unacknowledged_remedy(load, view))
     has_read_a_written_value = history.reads_written
     if not has_read_a_written_value:
         remedy = "check that the request, 'value' and 'coded' of 'register.read' match what 'send' writes"

@@ -15,7 +15,7 @@ from runner.judge.observed.block_interval import INTERVALS
 from runner.judge.observed.quorum_period import QuorumPeriod
 from runner.predicates.chain.progress import rise
 from runner.predicates.service.serves import SILENT_S, evaluation_time
-from runner.predicates.service.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
+from runner.predicates.service.workload_coverage import CHECK_AGENT, sending_remedy, unacknowledged_remedy
 from runner.records.cause import Cause
 from runner.workload.history import SLOT_S, WorkloadHistory, tally
 
@@ -82,7 +82,7 @@ class Acknowledgements:
         if not streams:
             return _NOT_SENT
         if not load.acknowledged:
-            return Gap("nothing was ever acknowledged", CHECK_SEND)
+            return Gap("nothing was ever acknowledged", unacknowledged_remedy(load, self._view))
         requests = tally((stream, start, end) for stream in streams)
         if (sent := requests.due - requests.missed) < max(MIN_FAILURES, requests.missed):
             return Gap(f"only {sent} were sent and recorded", sending_remedy(load))

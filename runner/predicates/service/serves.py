@@ -49,7 +49,7 @@ from runner.predicates.service.service_start import (
 )
 from runner.predicates.service.usual_gaps import UsualGaps, block_wait_ms
 from runner.predicates.service.workload import MIN_REQUESTS, RECENT_S, WorkloadPredicate, in_percent, recent_s
-from runner.predicates.service.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
+from runner.predicates.service.workload_coverage import CHECK_AGENT, sending_remedy, unacknowledged_remedy
 from runner.workload.history import Baseline, Stream, Tally, WorkloadHistory, tally
 
 LATE_S = 0.25
@@ -429,7 +429,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return load.baselines[key]
         if measured.due >= MIN_REQUESTS:
             others_served = any(load.streams[node].acknowledged for node in load.streams.keys() - recipients)
-            remedy = CHECK_FAILOVER if others_served else CHECK_SEND
+            remedy = CHECK_FAILOVER if others_served else unacknowledged_remedy(load, view)
             return Gap(f"nothing was acknowledged by {names(recipients)} before the first fault", remedy)
         text = f"only {measured.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")

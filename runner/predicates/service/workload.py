@@ -89,7 +89,7 @@ class WorkloadPredicate(Predicate):
             evidence = rules.require_audit(evidence, load, view, every_node=self.whole_run)
         checked_span = (-inf, inf) if self.whole_run else (view.since, view.now.t)
         evidence = rules.require_requests(evidence, load, view, checked_span)
-        return rules.require_controls(evidence, load, self.lookup) if self.lookup else evidence
+        return rules.require_controls(evidence, load, self.lookup, view) if self.lookup else evidence
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Collect the evidence for one workload."""
@@ -229,7 +229,7 @@ class Included(ReadBackPredicate, name="included", short="load"):
                 total, in_time, maybe_in_time, unrecorded = sent, sent, sent, 0
             is_young |= 0 < view.now.t - view.deadline <= recent
         if not total:
-            gap = Gap("nothing was acknowledged", rules.unacknowledged_remedy(load))
+            gap = Gap("nothing was acknowledged", rules.unacknowledged_remedy(load, view))
             return Evidence(gaps=(gap,), pending=gap if is_young else None)
         text = f"{in_percent(in_time / total)} of {total} writes were included within {self.latency}"
         uncertain = maybe_in_time - in_time
@@ -377,7 +377,7 @@ def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
     """
     not_yet_included = missing(load).pending
     # The gap is always attached, but is reported only if too few writes were read back.
-    gap = Gap("nothing was acknowledged", rules.unacknowledged_remedy(load))
+    gap = Gap("nothing was acknowledged", rules.unacknowledged_remedy(load, view))
     if not_yet_included:
         text = (
             f"{describe_first_write(load, not_yet_included, view, 'may still be included at')}: "

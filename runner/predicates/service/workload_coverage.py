@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from runner.judge.decision.standstill import standstill
 from runner.judge.findings.evidence import Coverage, Evidence, Gap
 from runner.judge.findings.share import names
 from runner.judge.observed.visibility import Span
@@ -27,6 +28,10 @@ LISTED = 3
 OLD_JOURNAL = "this journal has no workload controls or final audit and was judged without them"
 CHECK_AGENT = "look for 'problem' events in the journal: the agent or its host stopped reporting"
 CHECK_SEND = "check the workload's 'send' request; verdict.json lists the responses under 'failure_reasons'"
+CHECK_CHAIN = (
+    "check in the nodes' logs why the height does not rise; "
+    "if it rises only with writes, see 'failure_reasons' in verdict.json"
+)
 
 
 def extended(
@@ -45,7 +50,7 @@ def extended(
     )
 
 
-def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> Evidence:
+def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str, view: View) -> Evidence:
     """Require that a workload's key lookup passed its self-tests.
 
     A missing key counts only if the lookup has found a written key. A found key counts only if the lookup has
@@ -61,7 +66,7 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> 
             f"check that the request, 'ok' and 'value' of '{lookup}' match what 'send' writes",
         )
         if not load.acknowledged:
-            gap = Gap("nothing was acknowledged", unacknowledged_remedy(load))
+            gap = Gap("nothing was acknowledged", unacknowledged_remedy(load, view))
         return Evidence(gaps=(gap,))
     if not load.has_final_audit:  # an old journal
         return extended(evidence, caveats=[OLD_JOURNAL])
@@ -165,9 +170,11 @@ def sending_remedy(load: WorkloadHistory) -> str:
     return "increase the workload's 'rate', or lengthen the fault or the window"
 
 
-def unacknowledged_remedy(load: WorkloadHistory) -> str:
+def unacknowledged_remedy(load: WorkloadHistory, view: View) -> str:
     """Return the remedy for a workload without any acknowledgement."""
-    return sending_remedy(load) if load.client_failure else CHECK_SEND
+    if load.client_failure:
+        return sending_remedy(load)
+    return CHECK_CHAIN if standstill(view) else CHECK_SEND
 
 
 def faults_within(view: View, span: Span) -> dict[str, Span]:

@@ -57,7 +57,8 @@ class EachServes(Serves):
         if sum(due) < MIN_REQUESTS or min(due) < MIN_NODE_REQUESTS:
             return Evidence(pending=Gap("too few requests were due yet", "increase the workload's 'rate'"))
         if not any(requests.acknowledged for requests in recent.values()):
-            return Evidence(counterexample=f"no node acknowledges a request; {unacknowledged_remedy(load)}")
+            remedy = unacknowledged_remedy(load, view)
+            return Evidence(counterexample=f"no node acknowledges a request; {remedy}")
         nodes: dict[str, NodeEvidence] = {
             node: (Observed.MATCH, "responds to requests")
             if requests.acknowledged or requests.rejected == requests.due

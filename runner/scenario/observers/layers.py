@@ -45,6 +45,7 @@ def _declaration(queries: Sequence[Observe]) -> Declaration:
         frozenset(layered),
         units,
         has_volatile_finality=any(one.volatile_finality for one in protocols),
+        grows_on_demand=any(one.blocks == "on_demand" for one in protocols),
     )
 
 
