@@ -24,7 +24,8 @@ from faults.agent.undo import start_ticks
 from faults.fault import NodeInfo
 from runner.networks import command_variables, fingerprints
 from runner.networks.agents import state_directories
-from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.host_requests import MAX_CONCURRENT_REQUESTS
 from runner.networks.agents.link import Link, LinkError, OnEvent
 from runner.networks.agents.relay import Pipe, Relay
 from runner.networks.agents.transports import AgentWay, leftovers

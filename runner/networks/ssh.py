@@ -24,7 +24,7 @@ from faults.agent.monitor.node_registry import is_address
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents import deployment, state_directories
-from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS
+from runner.networks.agents.host_requests import MAX_CONCURRENT_REQUESTS
 from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.agents.probe_routes import survey_routes
 from runner.networks.agents.transports import CommandTransport

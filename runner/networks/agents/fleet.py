@@ -21,6 +21,7 @@ from runner.networks.agents.change_tracker import ChangeTracker
 from runner.networks.agents.clock_offsets import convert_reply, convert_timestamps
 from runner.networks.agents.heartbeats import Heartbeats
 from runner.networks.agents.host import Host
+from runner.networks.agents.host_requests import MAX_CONCURRENT_REQUESTS, AttendedWait, send_all
 from runner.networks.agents.link import Link, LinkError, OnEvent
 from runner.networks.agents.probe_routes import ProbeRoutes
 
@@ -32,8 +33,6 @@ LEAD_TIME_S = 0.3
 """The lead time that lets all hosts start sampling or a reachability scan simultaneously."""
 MAX_START_SPREAD_S = 0.1
 """The maximum spread of scan start times; beyond it, hosts miss each other's probes."""
-MAX_CONCURRENT_REQUESTS = 32
-"""The maximum number of concurrent requests to hosts."""
 PEERS_TIMEOUT_S = 10.0
 SYNCHRONIZED_REQUESTS = ("observe", "sweep", "watch")
 """Requests that need a common start time or marker on all hosts."""
@@ -75,6 +74,7 @@ class Fleet:
         """A lock that keeps nodes from changing hosts while desired states are split and sent."""
         self._changes = ChangeTracker()
         self._sample_merger: routing.SampleMerger | None = None
+        self._sample_order_lock = threading.Lock()
         self._sample_s = 0.5
         self._heartbeats = Heartbeats()
         self._node_by_query_key: dict[str, str] = {}
@@ -86,7 +86,7 @@ class Fleet:
         self._healed: set[str] = set()
         """Permanently lost hosts on which no faults remain."""
         self._clock_thread: threading.Thread | None = None
-        self._pool: ThreadPoolExecutor | None = None
+        self._pool = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="fleet")
         self._grpc: GrpcTranslator | None = None
 
     # -- membership
@@ -160,7 +160,7 @@ class Fleet:
                 aliases = [row for name, rows in self._aliases.items() if name != host.name for row in rows]
                 fields = {"peers": peers, "ports": self._ports, **({"aliases": aliases} if aliases else {})}
                 requests[host.name] = host.prepare_request("peers", fields, within_s=PEERS_TIMEOUT_S)
-            _, errors = self._send_all(requests)
+            _, errors = send_all(requests, self._pool)
             for name, error in errors.items():
                 if name not in self._unreachable:  # an unreachable host is updated when it reconnects
                     raise error
@@ -277,7 +277,7 @@ class Fleet:
         Raises LinkError with the first failing host's error, after all hosts have been tried.
 
         ``do`` is the request type. ``eye`` addresses the agents' monitor processes. ``meanwhile`` is called
-        while waiting and can raise to abort.
+        in the caller's thread while waiting, and can raise to abort.
         """
         if not self._hosts:
             raise LinkError("no agent is connected", "lost")
@@ -331,11 +331,14 @@ class Fleet:
             self._node_by_query_key = {
                 query.get("key") or query["node"]: query["node"] for query in fields.get("fetch") or ()
             }
+        attended = AttendedWait(options["meanwhile"]) if options["meanwhile"] and self.several else None
+        if attended:
+            options = {**options, "meanwhile": attended.raise_if_over}
         requests = self._split_request(do, fields, options)
         # ``reconcile`` carries fault changes. Note the hosts that must confirm this generation of them.
         if do == "reconcile":
             self._changes.record_sent(fields["generation"], requests)
-        replies, errors = self._send_all(requests)
+        replies, errors = attended.send_all(requests) if attended else send_all(requests, self._pool)
         if errors:
             self._raise_unless_tolerated(do, errors, has_replies=bool(replies))
             if do == "reconcile":  # only the hosts that replied must confirm the changes
@@ -390,28 +393,7 @@ class Fleet:
             host.link.close()
         if self._clock_thread is not None and self._clock_thread is not threading.current_thread():
             self._clock_thread.join(5)
-        if self._pool is not None:
-            self._pool.shutdown(wait=False)
-
-    def _send_all(
-        self, requests: Mapping[str, Callable[[], Any]]
-    ) -> tuple[dict[str, Any], dict[str, LinkError]]:
-        """Send one request per host, concurrently; return the replies and the errors, each by host."""
-        replies: dict[str, Any] = {}
-        errors: dict[str, LinkError] = {}
-        if len(requests) > 1 and self._pool is None:
-            self._pool = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="fleet")
-        # A single request is sent in this thread. Several are submitted to the pool before any is awaited.
-        result_getters = requests
-        if len(requests) > 1 and self._pool is not None:
-            futures = {name: self._pool.submit(send) for name, send in requests.items()}
-            result_getters = {name: future.result for name, future in futures.items()}
-        for name, get_result in result_getters.items():
-            try:
-                replies[name] = get_result()
-            except LinkError as error:
-                errors[name] = error
-        return replies, errors
+        self._pool.shutdown(wait=False)
 
     def _node_order(self) -> list[str]:
         return list(self._host_of)
@@ -455,15 +437,14 @@ class Fleet:
     def _handle_sample(self, host: Host, event: dict[str, Any]) -> None:
         """Merge one host's part of a sample with those of the others, and emit the samples that are ready."""
         decoded = event if self._grpc is None else self._grpc.decode(event)
-        with self._lock:
-            if self._sample_merger is None:
-                self._sample_merger = routing.SampleMerger(
+        with self._sample_order_lock:
+            with self._lock:
+                merger = self._sample_merger = self._sample_merger or routing.SampleMerger(
                     list(self._hosts), self._node_order(), self._sample_s
                 )
-            samples = self._sample_merger.take(host.name, decoded)
-        for sample in samples:
-            self.has_indirect_connections |= "indirect" in (sample.get("sockets") or ())
-            self._on_event(sample)
+            for sample in merger.take(host.name, decoded):
+                self.has_indirect_connections |= "indirect" in (sample.get("sockets") or ())
+                self._on_event(sample)
 
     def _handle_heartbeat(self, host: Host, raw_event: Mapping[str, Any], converted: dict[str, Any]) -> None:
         """Process a heartbeat event, and emit the reachability changes that it confirms.

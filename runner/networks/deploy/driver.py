@@ -13,7 +13,8 @@ from typing import Any, ClassVar
 
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
-from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.host_requests import MAX_CONCURRENT_REQUESTS
 from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.base import Meanwhile, NetworkError, Report, group_of, nothing
 from runner.networks.command_variables import UnknownVariable

@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
+from runner.records.migration.sample_order import in_order
+
 REVISION = 2
 """The ``revision`` that this version writes. Raise it when a new field needs an upgrade."""
 SAME_S = 0.02
@@ -35,7 +37,7 @@ OWN_LIMITS = ("too large", "status 429")
 def upgrade(events: Iterable[_Record]) -> Iterator[Any]:
     """Yield a journal's events in the current format. A damaged event is left for the judge to report."""
     scans, responses, revision = ScanTimes(), ResponseTimes(), 0
-    for event in events:
+    for event in in_order(events):
         changes: dict[str, Any] = {}
         if revision < REVISION:
             with suppress(KeyError, TypeError, ValueError, AttributeError, OverflowError):
