@@ -13,8 +13,10 @@ from runner.engine.observe.polling import Observation
 from runner.engine.observe.reachability import ReachabilityMonitor, infer_reachability
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import Scheduler
+from runner.engine.start_up_helpers import StartUpHelpers
 from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
+from runner.judge.live.live_judge import LiveJudge
 from runner.networks.base import group_of
 from runner.records.events.nodes import PlaceEvent
 from runner.records.events.observations import SampleEvent, StopSampleEvent
@@ -43,6 +45,7 @@ class EventConsumers(EventLoop, Protocol):
     scheduler: Scheduler
     triggers: Triggers
     reachability: ReachabilityMonitor
+    watch: LiveJudge
 
     @property
     def is_abandoned(self) -> bool:
@@ -72,6 +75,7 @@ class AgentEvents:
         self._restart_due_since: dict[str, float] = {}
         """Node → the time since which its supervisor or a host command has been due to restart it."""
         self._longest_restart_delay_s = 0.0
+        self._helpers = StartUpHelpers()
         self.is_in_final_stop = False
         self.drops_samples = False
         """Whether a backlog was discarded. Later samples are deltas against it, so they are discarded too."""
@@ -189,6 +193,10 @@ class AgentEvents:
             event = {**event, "expected": True}
         elif name in ("exited", "crashed") and self._live.triggers.awaits_halt(event["node"]):
             event = {**event, "may_be_planned": True}
+        elif name == "crashed" and is_clean_exit and event["program"]:
+            is_ready = self._live.readiness.has_passed(event["node"])
+            if self._helpers.accepts_exit(event["node"], is_ready=is_ready):
+                event = {**event, "expected": True}
         if name == "stopping":
             stop = group_of(self._live.driver.network, event["node"]).stop
             event = {**event, "clean_codes": stop.clean_codes} if stop and stop.clean_codes else event
@@ -227,6 +235,7 @@ class AgentEvents:
         log_size = event.get("logged")
         if event["event"] == "started" or (alive and not was_alive):
             self._live.readiness.started(node, event["at"], log_size)
+            self._helpers.on_start(node, self._run_time(event["at"]))
         elif not alive:
             self._live.readiness.ended(node, log_size)
         self.runs[node] = alive
@@ -282,6 +291,8 @@ class AgentEvents:
             emit(live.write, StopSampleEvent, t=sampled_at, sample=fields)
             return
         emit(live.write, SampleEvent, **fields)
+        if snapshot := live.watch.history.snapshot:
+            self._helpers.on_sample(snapshot)
         live.loads.on_sample(fields["nodes"])
         live.if_reachable(
             lambda: live.observation.update_queries(live.driver, swept=reachability.scans_every_sample)

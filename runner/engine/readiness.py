@@ -104,6 +104,12 @@ class Readiness:
             incarnation.done for incarnation in self._incarnations.values()
         )
 
+    def has_passed(self, node: str) -> bool | None:
+        """Return whether a node's present process has passed its readiness check; None without either."""
+        return (
+            self._incarnations[node].passed if node in self._checks and node in self._incarnations else None
+        )
+
     def poll(self) -> None:
         """Advance the readiness of all starting nodes without blocking. Call this regularly.
 

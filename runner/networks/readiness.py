@@ -191,10 +191,7 @@ def _error_line(driver: Driver, name: str) -> str:
         return ""
     # ``eye`` addresses the agent's monitor process.
     reply = driver.link.request("crash_line", eye=True, within_s=READ_WITHIN_S, node=name, file=str(log))
-    if reply["text"]:
-        return str(reply["text"])
-    search_result = _logs(driver, [name], text="", log_offsets={}).get(name, {})
-    return str(search_result.get("last") or "")
+    return str(reply["text"] or reply.get("last_words", ""))
 
 
 def _log_hint(driver: Driver, name: str) -> str:

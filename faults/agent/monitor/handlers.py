@@ -17,7 +17,7 @@ from faults.agent.monitor.connections.unidentified import unidentified_connectio
 from faults.agent.monitor.dispatch import Request, dispatch_request
 from faults.agent.monitor.event_loop import MonitorLoop, Task
 from faults.agent.monitor.host_stalls import HostStallDetector
-from faults.agent.monitor.logs.crash_line import crash_line
+from faults.agent.monitor.logs.crash_line import crash_line, last_words
 from faults.agent.monitor.logs.tail import Tail
 from faults.agent.monitor.logs.text_search import search_log
 from faults.agent.monitor.node_registry import WatchedNodes, is_address
@@ -343,9 +343,9 @@ class Monitor:
     def _do_crash_line(self, request: Request) -> None:
         """Reply with the last fatal line of the log ``file`` after the byte offset ``from``, or with ""."""
         path = str(request.fields["file"])
-        request.ok(
-            {"text": crash_line(path, int(request.fields.get("from", self._tail.skipped.get(path, 0))))}
-        )
+        start = int(request.fields.get("from", self._tail.skipped.get(path, 0)))
+        text = crash_line(path, start)
+        request.ok({"text": text} if text else {"text": "", "last_words": last_words(path, start)})
 
     def _do_logged(self, request: Request) -> None:
         """Search each node's log for a text, starting at the given offsets."""

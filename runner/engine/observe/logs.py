@@ -131,13 +131,12 @@ class LogFollower:
                     self._archive.add_excerpt(node, entries, requested_at)
 
     def with_crash_line(self, event: Mapping[str, Any]) -> Mapping[str, Any]:
-        """Return a node's event; if it reports a crash, add the fatal line of the node's log as ``text``."""
+        """Return a node's event; if it reports a crash, add the fatal line of its log, or the last words."""
         if event["event"] == "started":
             # Remember the log's size, so that only the lines of this process are searched after a crash.
             self._start_sizes[event["node"]] = event.get("logged") or 0
         has_ended = event["event"] in ("exited", "crashed")
-        # If the event does not say whether a crash is ``certain``, any unexpected exit counts as one.
-        is_crash = has_ended and event.get("certain", not event.get("expected"))
+        is_crash = has_ended and event.get("certain", True) and not event.get("expected")
         if not is_crash or self._crash_lookups >= MAX_CRASH_LOOKUPS:
             return event
         node, link = event["node"], self._driver.link
@@ -149,11 +148,11 @@ class LogFollower:
         self._crash_lookups += 1
         fields: dict[str, Any] = {"node": node, "file": str(log), "from": self._start_sizes.get(node, 0)}
         try:
-            text = link.request("crash_line", eye=True, within_s=_REPLY_WITHIN_S, **fields)["text"]
+            reply = link.request("crash_line", eye=True, within_s=_REPLY_WITHIN_S, **fields)
         except LinkError:
             self._crash_lookups = MAX_CRASH_LOOKUPS  # a slow agent must not hold up the run again
             return event
-        return {**event, "text": text} if text else event
+        return {**event, **{key: reply[key] for key in ("text", "last_words") if reply.get(key)}}
 
     def journal_fatal_lines(self, nodes: Iterable[str]) -> None:
         """Journal the last fatal line of each of these nodes' processes, for as many as time allows."""

@@ -37,17 +37,19 @@ class Crash(NamedTuple):
     """Whether it ended a graceful stop."""
     probe: str = ""
     """The liveness probe or watchdog that stopped the node, or that may have."""
+    last_words: str = ""
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Crash:
         """Read an ``exited`` or ``crashed`` event."""
         program, text = str(event.get("program", "")), str(event.get("text", ""))
-        return cls(float(event["t"]), event["node"], event.get("code"), program, text)
+        last_words = str(event.get("last_words", ""))
+        return cls(float(event["t"]), event["node"], event.get("code"), program, text, last_words=last_words)
 
     @property
     def quote(self) -> str:
-        """The fatal line as the end of a sentence about the crash."""
-        return f": {self.text}" if self.text else ""
+        """The fatal line, or else the last words, as the end of a sentence about the crash."""
+        return f": {self.text}" if self.text else self.last_words and f"; its log ends: {self.last_words}"
 
     @property
     def how(self) -> str:

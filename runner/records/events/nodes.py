@@ -30,6 +30,8 @@ class ExitedEvent(FromHost):
     """A step awaited the node's halt. The exit is planned if a ``halted`` event is dated before it."""
     logged: NotRequired[int]
     text: NotRequired[str]
+    last_words: NotRequired[str]
+    """The end of the log, if it has no fatal line."""
 
 
 class FinalStopEvent(Stamped):
@@ -90,10 +92,11 @@ class CrashedEvent(FromHost):
     program: str
     certain: bool
     expected: NotRequired[bool]
-    """A request made the node leave, and its exit code is 0."""
+    """The exit code is 0, and a request made the node leave, or the node was still starting."""
     may_be_planned: NotRequired[bool]
     in_deployment: NotRequired[bool]
     text: NotRequired[str]
+    last_words: NotRequired[str]
 
 
 class HaltedEvent(Stamped):

@@ -22,6 +22,8 @@ PANIC = re.compile(
     r'|terminate called|level"?[:=] ?"?panic'
 )
 """The reports that an orderly shutdown never prints, unlike an error that ends it."""
+_ERROR = re.compile(r"\b(?:err(?:or)?|eror|fail(?:ed|ure)|cannot|can't|could not|unable)\b", re.IGNORECASE)
+_LAST_LINES = 5
 _TAIL_BYTES = 1 << 18
 """Leaves room for the stack traces that follow a panic."""
 _DUMP_BYTES = 1 << 24
@@ -32,6 +34,14 @@ _MAX_CHARS = 300
 def crash_line(path: str, start: int = 0) -> str:
     """Return the last fatal line after byte ``start`` of a log, or "" if there is none."""
     return _search(_since(path, start, _TAIL_BYTES).split(b"\n"), FATAL)
+
+
+def last_words(path: str, start: int = 0) -> str:
+    """Return the last line after byte ``start`` of a log, preceded by an error that came just before it."""
+    raw_lines = [line for line in _since(path, start, _TAIL_BYTES).split(b"\n") if line.strip()]
+    lines = [line.strip() for line in _decoded(raw_lines[-_LAST_LINES:]) if line.strip()]
+    errors = [line for line in lines if _ERROR.search(line, 0, _MAX_CHARS)]
+    return " … ".join(excerpt(line, _MAX_CHARS) for line in dict.fromkeys([*errors[-1:], *lines[-1:]]))
 
 
 def panic_line(path: str, start: int) -> str:
@@ -60,8 +70,12 @@ def _since(path: str, start: int, most_bytes: int) -> bytes:
 
 
 def _search(raw_lines: Sequence[bytes], pattern: re.Pattern[str]) -> str:
+    return excerpt(_last_fatal(_decoded(raw_lines), pattern), _MAX_CHARS)
+
+
+def _decoded(raw_lines: Sequence[bytes]) -> list[str]:
     entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in raw_lines)
-    return excerpt(_last_fatal([entry.decode(errors="replace") for entry in entries], pattern), _MAX_CHARS)
+    return [entry.decode(errors="replace") for entry in entries]
 
 
 def _log_tail(path: str, size: int) -> bytes:

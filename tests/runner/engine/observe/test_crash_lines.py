@@ -2,9 +2,11 @@
 
 import pytest
 
-from faults.agent.monitor.logs.crash_line import crash_line
+from faults.agent.monitor.logs.crash_line import crash_line, last_words
 from faults.agent.monitor.logs.line_matching import Interval
 from faults.agent.monitor.logs.log_excerpt import LogExcerpt
+from runner.judge.judge import judge
+from tests.builders.journals import Journal, World, expect, names, scenario
 
 
 @pytest.mark.parametrize(
@@ -32,3 +34,25 @@ def test_full_log_excerpt_keeps_its_first_and_last_lines_and_drops_the_middle():
     entries = kept.entries(100.0)
     assert [entry["text"][0] for entry in entries] == ["0", "1", "96", "97", "98", "99"]
     assert entries[-1]["ages"] == [1.0, 0.0]
+
+
+@pytest.mark.parametrize(
+    ("log", "expected"),
+    [
+        ("", ""),
+        ("opening\ndata directory is in use\n\n", "data directory is in use"),
+        ("[ERROR] no lock\nclosing\nbye\n", "[ERROR] no lock … bye"),
+        ("failed to dial\n" + "block\n" * 9, "block"),
+    ],
+)
+def test_the_last_words_are_those_of_the_present_process(tmp_path, log, expected):
+    earlier = "error before the restart\n"
+    (tmp_path / "0.log").write_text(earlier + log)
+    assert last_words(str(tmp_path / "*.log"), len(earlier)) == expected
+
+
+def test_a_crash_without_a_fatal_line_quotes_the_last_words():
+    journal = Journal(World(names(2)), until=20)
+    journal.add("exited", 15, node="n1", pid=7, code=1, expected=False, last_words="directory is in use")
+    verdict = judge(scenario(expect("always", "no_crash")), journal.events())
+    assert "directory is in use" in verdict.expectations[0].causes[0].seen[0].text
