@@ -20,7 +20,7 @@ from runner.judge.signals.signal import Seen, Signal
 from runner.judge.state.index import JournalIndex
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.leaks import is_lasting
-from runner.judge.windows.window import Frame, Window
+from runner.judge.windows.window import Frame, Track, Window
 from runner.judge.windows.window_rules import Recovery
 from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.chain.progress import Progress
@@ -50,15 +50,35 @@ class Timing(NamedTuple):
 
 def timing(window: Window, samples: Sequence[SampleResult], start: float) -> Timing:
     """Date a recovery that was seen from ``start`` on. It came after the last observation of a failure."""
-    frame = window.frame
-    first = next(one.finding for one in samples if one.t >= start - EPSILON and one.answer is Answer.HELD)
+    failed_at = _last_failure(window, window.member_tracks, samples, start)
+    if _first_pass(samples, start).is_average:  # which blurs only its own failures
+        for track in window.member_tracks:
+            own = track.all_results
+            unmet = max(
+                (t for t, one in own if t < start - EPSILON and one.answer is not Answer.HELD), default=inf
+            )
+            passed = next((one for one in own if one.t > unmet and one.answer is Answer.HELD), None)
+            if passed and not passed.finding.is_average:
+                failed_at = max(failed_at, _last_failure(window, [track], own, min(start, passed.t)))
+    opens = window.frame.opens
+    return Timing(start - opens, max(0.0, failed_at - opens), start - opens + window.took_s.get(start, 0.0))
+
+
+def _first_pass(samples: Sequence[SampleResult], start: float) -> Finding:
+    return next(one.finding for one in samples if one.t >= start - EPSILON and one.answer is Answer.HELD)
+
+
+def _last_failure(
+    window: Window, tracks: Sequence[Track], samples: Sequence[SampleResult], start: float
+) -> float:
+    frame, first = window.frame, _first_pass(samples, start)
     failures = [
         min(t, finding.polled or t)
         for t, finding in samples
         if t < start - EPSILON and Seen.of(finding) in (Seen.FAILED, Seen.SILENT)
     ]
     failed_at = max(failures, default=frame.opens)
-    for track in window.member_tracks:
+    for track in tracks:
         # Waiting for a rise shows that there was none. Waiting for a poll or a baseline shows nothing.
         if fact := progress_fact(track.that):
             waits = (t for t, finding in track.all_results if finding.early and t < start - EPSILON)
@@ -69,8 +89,7 @@ def timing(window: Window, samples: Sequence[SampleResult], start: float) -> Tim
     if first.measured_from is not None:  # an average goes on failing after the recovery
         requests_s = [load.every for load in window.memory.loads.values()] if first.is_average else []
         failed_at = min(failed_at, first.measured_from - max([frame.sample_s, *requests_s]))
-    seconds = start - frame.opens
-    return Timing(seconds, max(0.0, failed_at - frame.opens), seconds + window.took_s.get(start, 0.0))
+    return failed_at
 
 
 def stage_windows(window: Window) -> dict[str, Window]:
