@@ -36,7 +36,7 @@ from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.reports.formatting import Paint, clean
 from runner.reports.progress import ProgressReporter
 from runner.scenario import load
-from runner.scenario.document.file_kinds import top_level_keys
+from runner.scenario.document.file_kinds import is_bare_network, top_level_keys
 from runner.scenario.model import Scenario
 
 _LATE_IMPORTS = (
@@ -143,8 +143,7 @@ def _load(request: TrialRequest) -> Scenario:
 def _as_scenario(content: Path | Mapping[str, Any]) -> Path | Mapping[str, Any]:
     """Wrap a file or mapping that describes only a network in a minimal scenario; keep a scenario as is."""
     keys = top_level_keys(content) if isinstance(content, Path) else content.keys()
-    is_bare_network = keys and set(keys).isdisjoint({"seatrial", "network"})
-    if not is_bare_network:
+    if not is_bare_network(keys):
         return content
     return {"seatrial": 1, "network": str(content.absolute()) if isinstance(content, Path) else content}
 

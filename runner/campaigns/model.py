@@ -226,6 +226,8 @@ class Result:
     """Whether the chain stood still and no workload was checked, so that no liveness was examined."""
     unsupported: str = field(default="", compare=False, kw_only=True)
     """The capability that a host lacked, if the trial was refused for that."""
+    obstacle: str = field(default="", compare=False, kw_only=True)
+    """Why the trial ended before its first fault, if the network cannot be judged."""
     switched_off: tuple[NotChecked, ...] = field(default=(), compare=False, kw_only=True)
     overdue_stops: tuple[StopVerdict, ...] = field(default=(), compare=False, kw_only=True)
     failed_checks: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)

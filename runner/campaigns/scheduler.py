@@ -239,7 +239,8 @@ class CampaignScheduler:
 
     def _pending_trials(self) -> list[GateTrial]:
         """Return the trials that have yet to start, and set ``ended_by`` if the time limit has passed."""
-        if self.ended_by or (self._decision.is_settled and not self._run_all):
+        goes_on = self._run_all and not any(one.obstacle and not one.starved for one in self.results)
+        if self.ended_by or (self._decision.is_settled and not goes_on):
             return []
         running = self._pool.running
         results = [result for result in self.results if result.trial.series not in self._decision.left_out]
@@ -248,6 +249,11 @@ class CampaignScheduler:
         if limit_s is not None and self._clock.now() > limit_s and (waiting or running):
             self.ended_by = f"{TIME_LIMIT_REACHED} ({limit_s:g} s)"
         return waiting
+
+    @property
+    def _has_judged(self) -> bool:
+        """Whether a trial was conclusive. A later one that lacks a check may yet show why."""
+        return any(result.counts for result in self.results)
 
     def _request(self, trial: GateTrial) -> TrialRequest:
         """Build a trial's request, with its folder name, seed and early-end mode."""
@@ -260,6 +266,7 @@ class CampaignScheduler:
             seed=self._options.seed if self._first_seed is None else self._first_seed + trial.number - 1,
             undisturbed=trial.undisturbed,
             phase=None,
+            needs_all_checks=bool(self._gate.candidate) and not (trial.previous or self._has_judged),
             blind_spots=bool(self._gate.rules.covers) and not trial.undisturbed,
         )
         return request_for(series, self._folder.trials, options)

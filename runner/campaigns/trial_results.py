@@ -91,6 +91,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     return replace(
         result,
+        obstacle=verdict.reasons[0] if cause == "unjudgeable" else "",
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
         failed_start=_was_ended_by_network(verdict, end_reason, cause) and not reached_steady_state,

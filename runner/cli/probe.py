@@ -15,7 +15,7 @@ from runner.reports.formatting import clean
 
 EPILOG = (
     "\b\nExamples:\n"
-    "  seatrial probe my.yaml\n"
+    "  seatrial probe network.yaml\n"
     "  seatrial probe my.yaml --node n2 --full\n"
     "  seatrial probe my.yaml --no-workload --json\n\n"
     "\b\nExit codes: 0 every request succeeded and every fact has a value, 1 otherwise,\n"
@@ -65,13 +65,17 @@ def probe(
     A write is tried up to three times per node, and a key that was never sent must not be found. For a client
     program, only the outcome is shown. Groups with 'waits' are not probed by default.
 
-    With --json, the output is {ok, requests, problems}. Each request has node, role, request, status,
+    With --json, the output is {ok, requests, problems, advice}. Each request has node, role, request, status,
     response, facts, missing (a reason and a suggestion for each fact), outcome, error and ok.
     """
+    from runner.campaigns.gate.candidate.scope import standard_gate
     from runner.engine.probe import session
     from runner.reports.probe_report import format_probe
+    from runner.scenario.document.file_kinds import is_bare_network, top_level_keys
 
     wait_s = None if wait is None else inputs.seconds("--wait", wait)
+    if network is None and is_bare_network(top_level_keys(file)):
+        file, network = standard_gate().with_name("pause.yaml"), file
     scenario = inputs.load([file], network=network, params=param, sets=sets)[0]
     scenario = replace(scenario, workload=()) if no_workload else scenario
     result = session.probe(
@@ -84,9 +88,11 @@ def probe(
     if json:
         rows = [{**asdict(exchange), "ok": exchange.ok} for exchange in result.exchanges]
         data = {"ok": not result.exit_code, "requests": rows, "problems": result.problems}
-        console.out(jsonlib.dumps(data, indent=2))
+        console.out(jsonlib.dumps({**data, "advice": result.advice}, indent=2))
     elif result.exchanges:
         console.out(format_probe(result.exchanges, console.paint(sys.stdout, wanted=not no_color), full=full))
+    for text in result.advice:
+        console.note(f"seatrial: warning: {clean(text)}")
     for problem in result.problems:
         console.note(f"seatrial: {clean(problem)}")
     if result.logs:

@@ -119,6 +119,7 @@ class LiveRun:
         early: EarlyEndMode = "",
         clock: RunClock | None = None,
         phase: float = 0.0,
+        needs_all_checks: bool = False,
     ) -> None:
         """Create the components; ``bring_up`` starts the network.
 
@@ -167,7 +168,7 @@ class LiveRun:
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
         self._steady_state = SteadyStateWait(self, phase * self.observation.sampling_interval_s, TICK_S)
-        self._phase = phase
+        self._phase, self._needs_all_checks = phase, needs_all_checks
         self.activities = Activities(self, self._scenario, log, self._events.put)
         self.lease = LeaseRenewal(
             lease_s if lease_s is not None else lease_of(self._scenario.network),
@@ -192,6 +193,7 @@ class LiveRun:
         """The plan of the finished run, while its network is kept."""
         self._end_reason = ("error", "ended early")
         self._cause: EndCause = ""
+        self._remedy = ""
         self._observed_until = 0.0
         """When observation of the network ended."""
 
@@ -494,6 +496,11 @@ class LiveRun:
                 return
         self.clock.zero = now
         emit(self.write, SteadyEvent, **event)
+        if self._needs_all_checks and (obstacles := self.watch.obstacles()):
+            self.end(
+                "abort", "; also, ".join(obstacles), "unjudgeable", "change the network file as described"
+            )
+            return
         self._plan = awaiting_stops(self._plan)
         self.scheduler.set_plan(awaiting_stops(self.scheduler.plan))
         for occurrence in self._plan.occurrences:
@@ -643,15 +650,15 @@ class LiveRun:
 
     # -- the end
 
-    def end(self, why: str, detail: str, cause: EndCause = "") -> None:
+    def end(self, why: str, detail: str, cause: EndCause = "", remedy: str = "") -> None:
         """Mark the run as ended; the first reason wins.
 
         ``why`` is the kind of end, such as ``plan`` (the planned end) or ``abort``, and ``detail`` its
-        explanation for the user. ``cause`` is set only if a node exited or was not ready during start-up.
+        explanation for the user. ``cause`` and ``remedy`` are set only before the first fault.
         """
         if not self._ended:
             self._ended = True
-            self._end_reason, self._cause = (why, IN_LOGS.text(detail)), cause
+            self._end_reason, self._cause, self._remedy = (why, IN_LOGS.text(detail)), cause, remedy
 
     def fail(self, why: str) -> None:
         """End with an error, so that a node's failed set-up or replacement is not blamed on the network."""
@@ -761,6 +768,7 @@ class LiveRun:
             why=end_reason,
             detail=detail,
             cause=self._cause,
+            remedy=self._remedy,
             kept=kept,
             over=round(self._observed_until, 6),
         )

@@ -89,6 +89,8 @@ class RunOptions:
     """Whether to omit that analysis, which can take as long as a short trial."""
     phase: float | None = 0.0
     """The fraction of a sampling interval by which the timeline's start is delayed; None for a random one."""
+    needs_all_checks: bool = False
+    """Whether to end before the first fault if a standard check cannot judge this network."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -138,6 +140,7 @@ def run_scenario(
             stays=options.keep == "always",
             early=options.early,
             phase=random.SystemRandom().random() if options.phase is None else options.phase,
+            needs_all_checks=options.needs_all_checks,
         ) as live,
     ):
         refusal = _execute(live, directory, inputs, options)

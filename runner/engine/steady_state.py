@@ -39,7 +39,7 @@ class SteadyStateContext(Protocol):
     def begin_timeline(self, now: float, learnt: Any) -> None:
         """Record the steady state as the timeline's origin, and journal the planned steps."""
 
-    def end(self, why: str, detail: str, cause: EndCause = "") -> None:
+    def end(self, why: str, detail: str, cause: EndCause = "", remedy: str = "") -> None:
         """Mark the run as ended; the first reason wins."""
 
 
@@ -94,7 +94,7 @@ class SteadyStateWait:
         self._begins_at = None
         # An externally controlled run may temporarily lose a steady state that it had reached.
         if state.failed and not live.run_control.tolerates_unsteady(now):
-            live.end("abort", f"the steady state was not reached: {state.reason}")
+            live.end("abort", f"the steady state was not reached: {state.reason}", remedy=state.remedy)
         else:
             self._announce(now, workload_reason or state.reason)
 

@@ -182,7 +182,7 @@ def judge(
         if not case.is_final_stop or result.answer is Answer.VIOLATED
     )
     expectations, lacking = standard_results.merged(
-        (with_context(queries.explain(one, window), window, scenario, index) for one, window in judged),
+        (queries.explain(with_context(one, window, scenario, index), window) for one, window in judged),
         applied,
         (window for window, _ in results),
         index,
@@ -198,7 +198,7 @@ def judge(
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
     recorded = (*incidents(index, history), *excused_incidents(containers))
-    dropped = tuple(switched_off(scenario, index))
+    dropped = () if index.zero is None else tuple(switched_off(scenario, index))
     lacking += (one for one in dropped if one.check == "serves")
     return Verdict(
         seatrial=str(header.get("seatrial", "")),

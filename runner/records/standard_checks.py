@@ -20,7 +20,7 @@ class Derived:
     idle: bool = False
     """Whether the chain stood still, as one does that makes blocks only for transactions."""
     unconnected: bool = False
-    """Whether no connection between the nodes could be observed."""
+    """Whether no lasting connection between the nodes could be observed."""
     rest_s: float = 0.0
     """The longest pause of a chain that was already growing, if it would count as a halt; otherwise 0."""
     stakes: Mapping[str, float] = field(default_factory=dict)

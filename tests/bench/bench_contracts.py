@@ -56,9 +56,7 @@ def measure(rate: int, contracts: str) -> float:
                 run.send_signal(signal.SIGINT)
                 run.communicate()
     sent, used_s = (after - before for before, after in zip(*totals, strict=True))
-    print(
-        f"{rate:3}/s  contracts: {contracts:5}  {sent:4} transactions in {used_s:.2f} CPU-s: {sent / used_s:.0f}"
-    )
+    print(f"{rate:3}/s  contracts: {contracts:5}  {sent:4} sent in {used_s:.2f} CPU-s: {sent / used_s:.0f}")
     return sent / used_s
 
 

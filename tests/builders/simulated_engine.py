@@ -255,6 +255,7 @@ def simulated_run(
     led: bool = False,
     phase: float = 0.0,
     early: str = "",
+    needs_all_checks: bool = False,
     **written: Any,
 ):
     """A run of a scenario with these keys, brought up."""
@@ -275,7 +276,16 @@ def simulated_run(
     plan = make(loaded.scenario, nodes, 7)
     directory = RunDirectory.create(folder, "driven")
     with LiveRun(
-        plan, directory, lease_s, journal.append, Stop(), led=led, clock=clock, phase=phase, early=early
+        plan,
+        directory,
+        lease_s,
+        journal.append,
+        Stop(),
+        led=led,
+        clock=clock,
+        phase=phase,
+        early=early,
+        needs_all_checks=needs_all_checks,
     ) as live:
         live.bring_up()
         yield SimulatedRun(live, hosts, clock, journal)

@@ -12,6 +12,7 @@ from typing import Any
 from runner.engine.exec_policy import exec_problems
 from runner.engine.live_run import LiveRun
 from runner.engine.preflight import PreflightError
+from runner.engine.probe.advice import gate_advice
 from runner.engine.probe.client import ProbeClient
 from runner.engine.probe.exchange import Exchange
 from runner.engine.probe.observers import ObserverProbe
@@ -24,6 +25,7 @@ from runner.networks.base import Missing, NetworkError
 from runner.plan.model import Plan, PlanError
 from runner.records import exit_codes
 from runner.records.run_directory import RunDirectory, folder_name
+from runner.scenario.checks.standard_checks import bind
 from runner.scenario.model import Scenario, Toolkit
 from runner.scenario.observers.observe import queries_of
 from runner.scenario.problems import nearest_or_all
@@ -46,6 +48,7 @@ class ProbeResult:
     exchanges: list[Exchange] = field(default_factory=list)
     problems: list[str] = field(default_factory=list)
     logs: Path | None = None
+    advice: list[str] = field(default_factory=list)
 
 
 def probe(
@@ -116,6 +119,8 @@ def _probe_live(
             result.exit_code = (
                 exit_codes.HELD if all(exchange.ok for exchange in result.exchanges) else exit_codes.VIOLATED
             )
+            if result.exit_code == exit_codes.HELD:
+                result.advice += gate_advice(ProbeClient(live), progress)
         except (PreflightError, Missing) as error:
             result.exit_code = exit_codes.BAD_INPUT
             result.problems += error.problems if isinstance(error, PreflightError) else [str(error)]
@@ -133,7 +138,7 @@ def _probe_live(
 def _without_faults(scenario: Scenario) -> Scenario:
     """Reduce a scenario to its network, without baseline links, and its workloads."""
     skipped = _SKIPPED_PROGRAMS if scenario.workload else (*_SKIPPED_PROGRAMS, "workload")
-    return replace(
+    reduced = replace(
         scenario,
         network=replace(scenario.network, links=()),
         timeline=(),
@@ -142,6 +147,7 @@ def _without_faults(scenario: Scenario) -> Scenario:
         chaostoolkit=Toolkit(),
         programs=tuple(program for program in scenario.programs if program.kind not in skipped),
     )
+    return bind(reduced, reduced.derived) if reduced.standard else reduced
 
 
 def _exchanges(

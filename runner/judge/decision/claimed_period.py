@@ -41,7 +41,10 @@ class ClaimedPeriod:
         if view.phase != "after" or self._node not in self._memory.restarts:
             return None
         starts = reversed(self._memory.states.starts(self._node))
-        own = next((one for one in starts if view.begun - COMMAND_S <= one.commanded <= view.since), None)
+        own = next(
+            (one for one in starts if view.begun - COMMAND_S <= one.began and one.commanded <= view.since),
+            None,
+        )
         return own if own and self.undisturbed_until(own.began) >= view.since else None
 
     def undisturbed_until(self, started: float) -> float:

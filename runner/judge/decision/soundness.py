@@ -57,7 +57,8 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     if evidence.error and not is_refuted:
         finding = Finding(Answer.UNKNOWN, evidence.error, nodes=finding.nodes, remedy=FIX_CUSTOM_CODE)
     elif evidence.counterexample:
-        finding = Finding(Answer.VIOLATED, evidence.counterexample, nodes=finding.nodes)
+        remedy = evidence.remedy if view.phase == "before" else ""
+        finding = Finding(Answer.VIOLATED, evidence.counterexample, nodes=finding.nodes, remedy=remedy)
     elif finding.answer is Answer.HELD:
         # No violation was found, but that is a pass only if enough was observed.
         if gap := evidence.pending:  # it is too early in the window to tell

@@ -22,6 +22,8 @@ from runner.judge.live.steady_state import SteadyState, SteadyStatus
 from runner.judge.signals.expressions import (
     patterns,
 )
+from runner.judge.standard.obstacles import incomparable_facts, waiver_advice
+from runner.judge.standard.switched_off import switched_off
 from runner.judge.state.occurrences import Event
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.connections.graph import adjacency
@@ -169,6 +171,19 @@ class LiveJudge:
     def steady(self, now: float) -> SteadyStatus:
         """Check whether all ``before`` expectations have held long enough at ``now`` (run clock)."""
         return self._steady.status(now)
+
+    @property
+    def awaits_connections(self) -> bool:
+        """Whether it is too early to tell if the nodes keep connections."""
+        return self._steady.awaits_connections
+
+    def obstacles(self) -> list[str]:
+        """Describe what the steady state showed to be in the way of the standard checks."""
+        if self.history.snapshot is None:
+            return []
+        view = self._run.timeline_view(self.history.snapshot)
+        dropped = switched_off(self.scenario, self.history.index)
+        return [*waiver_advice(dropped), *incomparable_facts(self.scenario, view)]
 
     def longest_stop_s(self, now: float) -> float:
         """Return the longest time that a node has spent stopping."""

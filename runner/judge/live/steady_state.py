@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from math import inf
 
 from runner.judge.decision.observations import no_response
 from runner.judge.decision.standstill import Standstill, standstill
+from runner.judge.findings.logic import applicable, conjunction
 from runner.judge.findings.share import grouped
 from runner.judge.judge import view_of
 from runner.judge.live.live_recovery import NOTHING_SEEN, SLACK_S
@@ -18,12 +20,18 @@ from runner.judge.signals.expressions import (
     facts_needing_interval,
 )
 from runner.judge.standard.derivation import Derivation, last_rise
+from runner.judge.standard.obstacles import check_name, waive_line
 from runner.judge.standard.roles import Roles
+from runner.judge.verdict.remedies import fitted
 from runner.predicates.predicate import Answer, Finding
-from runner.records.standard_checks import Derived
+from runner.predicates.service.workload_coverage import CHECK_CHAIN
+from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.standard_checks import STEADY, bind
+from runner.scenario.checks.waivers import conditions
 from runner.scenario.checks.windows import BEFORE_WITHIN_S, within_and_hold
 from runner.scenario.model import Expectation
+
+CHECK_NODES = "check the nodes' logs and 'seatrial probe'; if they only start slowly, raise 'recovery'"
 
 
 @dataclass(frozen=True)
@@ -38,6 +46,7 @@ class SteadyStatus:
     reason: str = ""
     learnt: Mapping[str, float] = field(default_factory=dict)
     standstill: Standstill | None = None
+    remedy: str = ""
 
 
 @dataclass
@@ -66,6 +75,7 @@ class SteadyState:
         self._derivation = Derivation(run.scenario) if derives and run.scenario.standard else None
         self._roles = Roles(run.scenario) if self._derivation else None
         self._derived = Derived()
+        self._unmet_checks: list[NotChecked] = []
         self.streaks: defaultdict[str, _Streak] = defaultdict(_Streak)
 
     def feed(self, snapshot: Snapshot) -> None:
@@ -86,6 +96,11 @@ class SteadyState:
     def all_respond(self) -> bool:
         """Whether every node that should be running responds."""
         return self._run.history.snapshot is not None and self._all_respond().reached
+
+    @property
+    def awaits_connections(self) -> bool:
+        """Whether it is too early to tell if the nodes keep connections."""
+        return self._derivation is not None and self._derivation.awaits_connections
 
     def status(self, now: float) -> SteadyStatus:
         """Check whether all ``before`` expectations have held long enough at ``now`` (run clock)."""
@@ -111,6 +126,8 @@ class SteadyState:
         still_learning = self._await_intervals(now, allowance_s)
         if still_learning is not None:
             return still_learning
+        if self._derivation and self._derivation.awaited:
+            return SteadyStatus(False, reason=self._derivation.awaited)
         if self._roles and self._roles.awaits_turns:
             return SteadyStatus(False, reason="learning which validators propose")
         return SteadyStatus(reached=True, learnt=self.learnt())
@@ -129,19 +146,23 @@ class SteadyState:
             return SteadyStatus(reached=True)
         deadline = (self._run.history.first_sample or now) + within_s
         if now > deadline and (streak.since is None or streak.since > deadline):
-            halt = self._standstill() if self._run.scenario.workload else None
-            unmet = f"{halt}; {streak.unmet.reason}" if halt else streak.unmet.reason
-            reason = f"{expectation.name}: not met within {within_s:g} s: {unmet}"
-            if expectation.standard:
-                reason = (
-                    f"the standard checks were not met within {within_s:g} s: {unmet}; if that "
-                    "is normal for this network, raise 'recovery', or add the check to 'waive'"
-                )
-            return SteadyStatus(reached=False, failed=True, reason=reason, standstill=halt)
+            return self._failure(expectation, streak.unmet, within_s)
         if streak.since is None:
             return SteadyStatus(reached=False, reason=streak.last.reason)
         reason = f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"
         return SteadyStatus(reached=False, reason=reason)
+
+    def _failure(self, expectation: Expectation, unmet: Finding, within_s: float) -> SteadyStatus:
+        halt = self._standstill() if self._run.scenario.workload else None
+        seen = f"not met within {within_s:g} s: {f'{halt}; ' if halt else ''}{unmet.reason}"
+        checks = self._unmet_checks if expectation.standard else []
+        remedy = CHECK_CHAIN if halt else fitted(unmet.remedy, expectation, self._run.scenario)
+        if any(one.check == "up" for one in checks):
+            remedy = CHECK_NODES
+        elif checks and not remedy:
+            remedy = f"if that is normal, add this to the network file: {waive_line(checks)}"
+        name = " and ".join(map(check_name, checks)) or expectation.name
+        return SteadyStatus(False, failed=True, reason=f"{name}: {seen}", standstill=halt, remedy=remedy)
 
     def _standstill(self) -> Standstill | None:
         """Without a block interval, ``progress`` is only unknown, so a failing workload would hide it."""
@@ -222,9 +243,17 @@ class SteadyState:
             self._run.scenario = bind(self._run.scenario, derived)
 
     def _evaluate_before(self, snapshot: Snapshot) -> None:
-        for expectation in self._run.scenario.expect:
-            if expectation.phase == "before":
-                # No fault has begun, so the window's opening serves as the fault's start.
-                first_sample_at = self._run.history.first_sample or snapshot.t
-                finding = self._run.evaluate(expectation.that, "before", first_sample_at, first_sample_at)
-                self.streaks[expectation.name].feed(snapshot.t, finding)
+        since = self._run.history.first_sample or snapshot.t
+        evaluate = partial(self._run.evaluate, phase="before", since=since, fault_began_at=since)
+        for expectation in (one for one in self._run.scenario.expect if one.phase == "before"):
+            parts = conditions(expectation) if expectation.standard else []
+            findings = [evaluate(part) for part in parts]
+            joint = conjunction(applicable(findings)) if parts else evaluate(expectation.that)
+            self.streaks[expectation.name].feed(snapshot.t, joint)
+            if parts and joint.answer is not Answer.HELD:
+                worst = (
+                    NotChecked(part.predicate.name, "", fact=vars(part.predicate).get("fact", ""))
+                    for part, own in zip(parts, findings, strict=True)
+                    if (own.answer, own.neutral) == (joint.answer, joint.neutral)
+                )
+                self._unmet_checks = list(dict.fromkeys(worst))

@@ -6,13 +6,15 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, pairwise
-from statistics import median_high, median_low, pstdev
+from statistics import fmean, median_high, median_low, pstdev
 from typing import NamedTuple
 
 KEPT = 24
 MIN_GAPS = 3
 MIN_SPAN_S = 2.75
 """Rises that span less time than this may be a single burst."""
+LATENCY_S = 1.0
+"""How old the latest sample may be when it is processed."""
 SIMILAR = 2.2
 """Gaps within this factor of the typical gap are averaged, which removes the rounding to samples."""
 INTERVALS = 3
@@ -43,8 +45,8 @@ class IntervalEstimator:
     """Estimates the block interval from increases of the greatest value that any node reported."""
 
     top: float | None = None
-    rises: deque[tuple[float, float]] = field(default_factory=lambda: deque(maxlen=KEPT))
-    """The time and size of each rise."""
+    rises: deque[tuple[float, float]] = field(default_factory=deque)
+    """The time and size of the last ``KEPT`` rises, or of more if those span too little time."""
     learned: Interval | None = None
     disturbed: bool = False
     """Whether faults have begun, so that long gaps may be their effect."""
@@ -71,11 +73,18 @@ class IntervalEstimator:
                 self._run.pop()
             self.rises.append((t, gain))
             self._run.append((t, gain))
+            while len(self.rises) > KEPT and t - self.rises[1][0] >= 2 * MIN_SPAN_S:
+                self.rises.popleft()
 
     def is_established(self, now: float) -> bool:
         """Return whether a block interval estimate exists and the time since the last block fits it."""
         measured = self.interval()
-        return measured is not None and now - self.rises[-1][0] <= INTERVALS * measured.rise_s
+        return measured is not None and now - self.rises[-1][0] <= max(LATENCY_S, INTERVALS * measured.rise_s)
+
+    def average(self) -> tuple[float, int]:
+        """Return the plain mean of the gaps, which suits random blocks, and the number of gaps."""
+        gaps = _gaps(self._run)
+        return fmean(length for length, _ in gaps) if gaps else 0.0, len(gaps)
 
     def latest_outlier_s(self) -> float:
         """Return the pause before the latest block if it is an outlier after steady growth; otherwise 0."""

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from math import inf
 
 from runner.judge.decision import layer_split
 from runner.judge.decision.view import View
 from runner.judge.findings.finding import Answer
+from runner.judge.observed.block_interval import INTERVALS, SPREADS
 from runner.judge.signals.expressions import evaluate, predicates
+from runner.judge.standard.connection_lifetimes import ConnectionLifetimes
 from runner.predicates.chain.progress import IntervalPredicate
 from runner.predicates.connections.graph import adjacency
 from runner.records.standard_checks import Derived
@@ -19,9 +22,13 @@ from runner.scenario.model import Group, Scenario
 from runner.scenario.observers.observe import points_in, protocols_of, queries_of
 from runner.scenario.standard.chain import plain_facts
 from runner.scenario.standard.conditions import declared_facts
+from runner.scenario.standard.deadline import PAUSES_PER_DEADLINE, deadline_of
 
 PATIENCE_S = 10.0
 """How long responding nodes have to connect, to agree on a plain value, or to report a further point."""
+RANDOM_GAPS = 64
+"""The mean of this many random gaps has a standard error of an eighth."""
+MAX_MEASUREMENT_S = 180.0
 _CHAIN_FACTS = ("height", "finalized")
 
 
@@ -47,7 +54,18 @@ class Derivation:
         self._responding_since = inf
         self._agreed_at: dict[str, float] = {}
         self._has_graph = False
+        self._connections = ConnectionLifetimes()
+        self._checks_connections = any(
+            one.name == "connected" for one in predicates(*(e.that for e in steady))
+        )
         self._rest_s = 0.0
+        is_declared = scenario.recovery or network.recovery
+        self._least_deadline_s = (
+            inf if is_declared else deadline_of(replace(scenario, derived=Derived())).seconds
+        )
+        self.awaits_connections = self._checks_connections
+        self.awaited = ""
+        """What is still being measured, and must not be disturbed by a fault."""
 
     def update(self, view: View, *, all_respond: bool) -> Derived:
         """Return the conclusions as of the view's sample."""
@@ -58,6 +76,12 @@ class Derivation:
         graph = adjacency(view, "overlay")
         # The nodes of a known protocol must connect, so there only a graph that cannot be seen is excused.
         self._has_graph |= graph is not None and (bool(self._protocols) or any(graph.values()))
+        if graph is not None and all_respond and self._checks_connections and not self._protocols:
+            self._connections.feed(now, graph)
+        are_lasting = self._has_graph if self._protocols else self._connections.are_lasting
+        self.awaits_connections = self._checks_connections and waited_s < PATIENCE_S and not are_lasting
+        pause_s, gaps = max(self._pauses(view), default=(0.0, inf))
+        self.awaited = self._awaited(waited_s, pause_s, gaps)
         for fact, check in self._plain.items():
             if evaluate(check, view).answer is not Answer.VIOLATED:
                 self._agreed_at[fact] = now
@@ -68,7 +92,7 @@ class Derivation:
             self._idle_after_s is not None and min(waited_s, now - last_rise(view)) >= self._idle_after_s
         )
         return Derived(
-            pause_s=round(max(self._pauses_s(view), default=0.0), 1),
+            pause_s=round(pause_s, 1),
             unreported=tuple(
                 f"{group.name}.{fact}"
                 for group in self._network.groups
@@ -81,14 +105,33 @@ class Derivation:
             ),
             rest_s=self._rest_s,
             idle=is_idle,
-            unconnected=waited_s >= PATIENCE_S and not self._has_graph,
+            unconnected=waited_s >= PATIENCE_S and (not self._has_graph or self._connections.are_short),
         )
 
-    def _pauses_s(self, view: View) -> Iterator[float]:
+    def _awaited(self, waited_s: float, pause_s: float, gaps: float) -> str:
+        if self._connections.are_short and waited_s < PATIENCE_S:
+            return "learning whether the nodes stay connected"
+        may_set_deadline = 2 * PAUSES_PER_DEADLINE * pause_s > self._least_deadline_s
+        if may_set_deadline and gaps < RANDOM_GAPS and waited_s < MAX_MEASUREMENT_S:
+            return f"timing {RANDOM_GAPS} random blocks for the deadline (declare 'recovery' to skip)"
+        return ""
+
+    def _pauses(self, view: View) -> Iterator[tuple[float, float]]:
+        """Yield each longest normal pause, with the number of gaps behind it; inf for regular blocks."""
         for check in self._paced:
             for part in layer_split.split(view, check, check.needs()):
-                if (timing := check.timing(part.view)).interval_s is not None:
-                    yield timing.longest_gap_s
+                timing, memory = check.timing(part.view), part.view.memory
+                if timing.interval_s is None:
+                    continue
+                estimator = memory.interval_estimators.get(check.fact)
+                if estimator is None or timing.longest_gap_s <= INTERVALS * timing.interval_s:
+                    yield timing.longest_gap_s, inf
+                    continue
+                mean_s, gaps = estimator.average()
+                yield (
+                    (1 + SPREADS) * mean_s if check.fact in memory.random_facts else timing.longest_gap_s,
+                    gaps,
+                )
 
     def _unreported(self, group: Group, view: View, waited_s: float, *, is_idle: bool) -> Iterator[str]:
         queries = () if group.helper or group.waits else queries_of(self._network, group)

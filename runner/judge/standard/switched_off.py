@@ -22,7 +22,7 @@ from runner.workload.history import tally
 
 def switched_off(scenario: Scenario, index: JournalIndex) -> Iterator[NotChecked]:
     """Compare the checks that the network file calls for with what the steady state left of them."""
-    if index.zero is None or not scenario.standard:
+    if not scenario.standard:
         return
     declared = standard_checks(replace(scenario, derived=Derived())).expectations
     for check in (part.predicate for one in declared if one.name == STEADY for part in conditions(one)):
@@ -53,7 +53,7 @@ def _unreported(check: Predicate, fact: str, scenario: Scenario) -> str:
 def _unmet(check: Predicate, fact: str, scenario: Scenario, index: JournalIndex) -> str:
     derived, network = scenario.derived, scenario.network
     if check.name == "connected" and derived.unconnected:
-        return "no connection between the nodes was observed"
+        return "no lasting connection between the nodes was observed"
     if check.name == "agree" and fact in derived.unshared:
         return f"'{fact}' differed between the nodes"
     if check.name == "progress" and derived.idle:

@@ -7,9 +7,12 @@ from dataclasses import replace
 from math import inf
 
 from runner.judge.findings.share import names
+from runner.judge.observed.block_interval import INTERVALS
 from runner.judge.signals.expressions import predicates
 from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Occurrence
 from runner.judge.windows.window import Window
+from runner.predicates.chain.progress import MIN_STALL_S
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
 
 
@@ -28,7 +31,7 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
         for node in occurrence.targets
         if node in nodes and nodes[node].verdict != "held"
         if all(crash.node != node for crash in index.processes.crashes)
-        if not (window.phase == "after" and _is_only_set_back(index, occurrence.start, node))
+        if _may_follow_step_back(window, index, occurrence, node)
     }
     if not skewed:
         return ""
@@ -39,10 +42,18 @@ def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, Nod
     )
 
 
-def _is_only_set_back(index: JournalIndex, start: float, node: str) -> bool:
-    change = index.model_timeline.near(start)
+def _may_follow_step_back(window: Window, index: JournalIndex, fault: Occurrence, node: str) -> bool:
+    change = index.model_timeline.near(fault.start)
     clock = (change.state.get("clocks") or {}).get(node) if change else None
-    return clock is not None and clock["offset_s"] < 0 and not (clock.get("drifts") or clock.get("strobes"))
+    if clock is None or clock.get("drifts") or clock.get("strobes") or fault.flaps:
+        return True
+    if clock["offset_s"] < 0:
+        return window.phase != "after"
+    if fault.end is None or window.frame.closes <= fault.end:
+        return False
+    heights, interval = window.memory.series("height").get(node), window.memory.interval("height")
+    stall_s = max(MIN_STALL_S, INTERVALS * interval.rise_s if interval else inf)
+    return heights is None or heights.unchanged_since(fault.end) >= fault.end - stall_s
 
 
 def slow_start_advice(window: Window, nodes: Mapping[str, NodeVerdict]) -> str:

@@ -41,13 +41,18 @@ def abnormal_end(index: JournalIndex) -> str:
         return ""
     detail = str(index.end.get("detail") or "") if index.end else ""
     text = _END_REASONS.get(reason, f"the run ended ({reason})")
+    text = "the network cannot be judged" if _is_unjudgeable(index) else text
     return f"{text}: {detail}" if detail else text
 
 
 def undecided(index: JournalIndex) -> bool:
     """Check whether the run aborted only because the steady state or a trigger was never met."""
     unmet = any(trigger.get("met") is False for trigger in index.triggers)
-    return index.end_reason == "abort" and (index.zero is None or unmet)
+    return index.end_reason == "abort" and (index.zero is None or unmet or _is_unjudgeable(index))
+
+
+def _is_unjudgeable(index: JournalIndex) -> bool:
+    return index.end is not None and index.end.get("cause") == "unjudgeable"
 
 
 def conclude(
@@ -198,6 +203,8 @@ def remedies(
     The most fundamental one comes first. ``unverified`` has an entry for each ``abort`` or ``until``
     condition: the reason why it could not be evaluated, or an empty string.
     """
+    if index.end and index.end.get("remedy") and not (index.left_behind or containers):
+        return (index.end["remedy"],)
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
     # ``index.zero`` is set once the timeline has begun, and ``index.closed`` is the end of observation.
     timeline_was_cut_short = abnormal_end(index) and index.zero
@@ -228,8 +235,8 @@ def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]
     a crash, a running node's fatal line may explain why a trigger was never met.
     """
     for crash in index.processes.crashes:
-        if crash.text and crash.t <= index.closed:
-            is_quoted = any(crash.text in reason for reason in reasons)
+        if crash.quote and crash.t <= index.closed:
+            is_quoted = any((crash.text or crash.last_words) in reason for reason in reasons)
             if is_quoted or not reasons:
                 return []
             return [f"{crash.node} crashed ({crash.how}){crash.quote}"]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from functools import cached_property
 from math import inf
@@ -43,6 +43,8 @@ class QueryFailures:
         facts = {subject(leaf).fact for leaf in leaves(window.expectation.that)} - {""}
         if result.verdict != "unknown" or window.frame.cut_short or not (unknown and facts):
             return result
+        if advice.MORE_HEIGHTS in result.remedy and (hint := self._lookup_hint(facts)):
+            return _with_hint(result, hint, advice.MORE_HEIGHTS)
         facts |= {DERIVED_FROM.get(fact, fact) for fact in facts}
         facts |= {"", "head"} if "height" in facts else {""}
         hidden = {
@@ -58,9 +60,23 @@ class QueryFailures:
         same = [one for one in lasting if one.error == longest.error]
         first_s = min(hidden[one][0][0] for one in same) - self._index.start
         hint = f"a query of {names(sorted({one.node for one in same}))} failed at {first_s:.1f} s"
-        hint += f": {longest.error}"
-        remedy = result.remedy.replace(advice.CHECK_OBSERVE, "remove the cause of the failed query")
-        return replace(result, reason=f"{result.reason}; {hint}", remedy=remedy, hints=(hint, *result.hints))
+        return _with_hint(result, f"{hint}: {longest.error}", advice.CHECK_OBSERVE)
+
+    def _lookup_hint(self, facts: Collection[str]) -> str:
+        """Samples do not record the errors of a query by height, but the final audit repeats it."""
+        errors = {
+            node: one["why"]
+            for event in self._audits
+            for node, one in (event["nodes"].items() if event["fact"] in facts else ())
+            if one.get("why") and not one.get("points")
+        }
+        return (
+            f"the query by $height failed at {names(sorted(errors))}: {errors[min(errors)]}" if errors else ""
+        )
+
+    @cached_property
+    def _audits(self) -> list[Event]:
+        return [event for event in self._journal if event["event"] == "audit"]
 
     @cached_property
     def _periods(self) -> Mapping[_Failure, list[Span]]:
@@ -77,3 +93,8 @@ class QueryFailures:
                 for one in ongoing[node]:
                     periods[one].append((event["t"], inf))
         return periods
+
+
+def _with_hint(result: ExpectationVerdict, hint: str, general_advice: str) -> ExpectationVerdict:
+    remedy = result.remedy.replace(general_advice, "remove the cause of the failed query")
+    return replace(result, reason=f"{result.reason}; {hint}", remedy=remedy, hints=(hint, *result.hints))

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from runner.judge.findings import advice
 from runner.judge.signals.expressions import predicates
-from runner.observers.json_path import QUERIED_HEIGHT
+from runner.judge.standard.obstacles import comparison_advice
 from runner.scenario.model import Expectation, Scenario
-from runner.scenario.observers.observe import points_in, queries_of
+from runner.scenario.observers.observe import points_by_height, points_in, queries_of
 
 
 def fitted(remedy: str, expectation: Expectation, scenario: Scenario) -> str:
@@ -39,7 +39,11 @@ def _replacements(expectation: Expectation, scenario: Scenario) -> Iterator[tupl
         vars(one)["fact"] for one in predicates(expectation.that) if isinstance(vars(one).get("fact"), str)
     }
     points = facts & points_in(queries)
-    if points and points <= points_in([query for query in queries if QUERIED_HEIGHT in repr(query)]):
+    if points and points <= points_by_height(network):
         yield advice.BY_HEIGHT, advice.MORE_HEIGHTS
+    elif points and expectation.standard:
+        fact = min(points - points_by_height(network))
+        is_default_pace = not any(query.every for query in queries if fact in query.facts)
+        yield advice.BY_HEIGHT, comparison_advice(fact, can_keep_up=is_default_pace)
     for fact in points:
         yield advice.MAP_POINT.format(fact), f"check the query for {fact} with 'seatrial probe'"

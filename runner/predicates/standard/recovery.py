@@ -58,7 +58,7 @@ class EachServes(Serves):
             return Evidence(pending=Gap("too few requests were due yet", "increase the workload's 'rate'"))
         if not any(requests.acknowledged for requests in recent.values()):
             remedy = unacknowledged_remedy(load, view)
-            return Evidence(counterexample=f"no node acknowledges a request; {remedy}")
+            return Evidence(counterexample="no node acknowledges a request", remedy=remedy)
         nodes: dict[str, NodeEvidence] = {
             node: (Observed.MATCH, "responds to requests")
             if requests.acknowledged or requests.rejected == requests.due

@@ -201,8 +201,8 @@ class HealedEvent(Stamped):
     left: Sequence[str]
 
 
-EndCause = Literal["", "node_exited", "node_not_ready"]
-"""The failure of a node that ended a run during start-up; empty for any other end."""
+EndCause = Literal["", "node_exited", "node_not_ready", "unjudgeable"]
+"""What ended a run before its first fault; empty for any other end."""
 
 
 class EndEvent(Stamped):
@@ -212,6 +212,7 @@ class EndEvent(Stamped):
     why: str
     detail: str
     cause: NotRequired[EndCause]
+    remedy: NotRequired[str]
     kept: bool
     over: float
 

@@ -12,7 +12,6 @@ from runner.reports.digest.passes import MAX_NAMED
 from runner.reports.formatting import count
 
 MAX_GAPS = 3
-MAX_REMEDIES = 2
 
 
 def run_problems(verdict: Record) -> list[Item]:
@@ -52,7 +51,7 @@ def inconclusive_items(verdict: Record) -> list[Item]:
     # After an early end, most results are unknown only because of it.
     shown = 0 if problems and "early_end" in verdict.get("gaps", ()) else max(0, MAX_GAPS - len(problems))
     items = [*first_of(problems), *map(unknown_item, groups[:shown])]
-    if items and (remedies := verdict.get("remedies", ())[:MAX_REMEDIES]):
+    if items and (remedies := verdict.get("remedies", ())[:1]):
         items[0] = replace(items[0], details=[*items[0].details, Detail("to fix", remedies)])
     return [*items, *undecided(verdict, [row for rows in groups[shown:] for row in rows])]
 

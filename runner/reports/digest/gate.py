@@ -20,11 +20,29 @@ from runner.reports.formatting import count
 from runner.reports.html import FILE
 
 MAX_STATEMENTS = 4
+_REQUIREMENTS = {
+    "held": "enough trials held",
+    "inconclusive": "enough trials were conclusive",
+    "inputs": "all trials had the same inputs",
+    "records": "no trial is missing",
+    "undisturbed": "the control trials held",
+    "slower": "recovery is not slower than the baseline",
+    "no damage": "no trial showed damage",
+    "liveness": "progress was checked",
+    "stops": "the nodes stopped in time",
+    "checks": "no check was switched off",
+    "containers": "no container failed",
+    "journals": "all journals are readable",
+}
 _FAILURES = (Mark.FAILED, Mark.UNKNOWN)
 
 
 def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
+    if _lacks_checks(gate) and all(one["verdict"] == "inconclusive" for one in gate["trials"]):
+        obstacles = (text for rule in gate["rules"] if rule["rule"] == "checks" for text in rule["evidence"])
+        items = [Item(Mark.UNKNOWN, text) for text in obstacles]
+        return Digest(gate["answer"], gate["gate"], "no trial could be judged", items)
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
@@ -142,17 +160,31 @@ def _rules(gate: Record) -> Iterator[Item]:
     evidence = {rule["rule"]: _new_evidence(rule, gate) for rule in decisive}
     yield from (Item(mark, f"rule '{name}' {status}: {_first(own)}") for name, own in evidence.items() if own)
     if explained := [name for name, own in evidence.items() if not own]:
-        yield Item(mark, f"rules {status}: {', '.join(explained)}")
+        yield Item(mark, f"a launch requires that {_requirements(explained)}")
     if gate["answer"] != "launch":
         yield from (Item(mark, reason) for reason in reasons)
     if passed := [rule["rule"] for rule in rules if rule["status"] == "passed"]:
-        yield Item(Mark.PASSED, f"rules passed: {', '.join(passed)}")
+        yield Item(Mark.PASSED, _requirements(passed))
     if gate["answer"] == "launch":  # the first reason repeats the headline
         yield from (Item(Mark.SKIPPED, reason) for reason in reasons[0 if gate.get("ended_by") else 1 :])
     if unsettled := [
         one["rule"] for one in rules if one["status"] == "not evaluated" and one not in decisive
     ]:
-        yield Item(Mark.SKIPPED, f"rules not evaluated: {', '.join(unsettled)}")
+        yield Item(Mark.SKIPPED, f"not established: that {_requirements(unsettled)}")
+
+
+def _requirements(rules: Iterable[str]) -> str:
+    def statement(rule: str) -> str:
+        kind, _, subject = rule.partition(" ")
+        if kind == "covers":
+            return f"the scenarios cover '{subject}'"
+        return (
+            f"'{subject}' was never violated"
+            if kind == "never"
+            else _REQUIREMENTS.get(rule, f"'{rule}' is met")
+        )
+
+    return ", ".join(map(statement, rules))
 
 
 def _new_evidence(rule: Record, gate: Record) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from pathlib import Path
 
 from runner.scenario.document import overrides, yaml_parser
@@ -12,3 +13,8 @@ def top_level_keys(file: Path) -> frozenset[str]:
     raw = overrides.read_file(file, shown=str(file), problems=[])
     data = None if raw is None else yaml_parser.read(raw, str(file)).data
     return frozenset(data if isinstance(data, dict) else ())
+
+
+def is_bare_network(keys: Collection[str]) -> bool:
+    """Return whether a document with these top-level keys describes only a network."""
+    return bool(keys) and {"seatrial", "network"}.isdisjoint(keys)

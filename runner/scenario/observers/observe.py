@@ -21,6 +21,7 @@ from runner.networks.config import SecretFields
 from runner.networks.protocol import Protocol
 from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import points_of
+from runner.observers.json_path import QUERIED_HEIGHT
 from runner.observers.logs import groups
 from runner.observers.peer_lists import ID_FACT, PREFIX, is_peer_fact, list_fact
 from runner.scenario.document.parameters import ensure_list
@@ -493,3 +494,9 @@ def points_in(queries: Iterable[Observe]) -> frozenset[str]:
         for query in queries
         for fact in (_builtin_observers()[query.use].points if query.use else points_of(query.facts))
     )
+
+
+def points_by_height(network: Network) -> set[str]:
+    """Return the facts whose older blocks some query can read."""
+    queries = (query for group in network.groups for query in queries_of(network, group))
+    return set(points_in([query for query in queries if QUERIED_HEIGHT in repr(query)]))

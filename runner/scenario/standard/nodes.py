@@ -23,9 +23,9 @@ def up(scenario: Scenario) -> Iterator[Condition]:
 
 
 def connected(scenario: Scenario) -> Iterator[Condition]:
-    """Require one peer graph, if the steady state showed any connection."""
+    """Require one peer graph, if the steady state showed lasting connections."""
     if has_peers(scenario.network):
-        no_graph = NotChecked("connected", "no connection between the nodes was observed before the faults")
+        no_graph = NotChecked("connected", "the nodes had no lasting connections before the faults")
         yield no_graph if scenario.derived.unconnected else named(Connected())
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.model import Candidate, Gate, Result
+from runner.judge.standard.obstacles import waiver_advice
 from runner.records.stops import StopVerdict
 
 STOPS, CHECKS = "stops", "checks"
@@ -24,14 +25,9 @@ def unmet(gate: Gate, results: Sequence[Result], interrupted: Sequence[Result]) 
         for result in (*results, *interrupted)
         for stop in overdue_stops(gate.candidate, result)[:1]
     ]
-    waivers: dict[str, dict[str, None]] = {}
-    for one in (one for result in results if not result.starved for one in result.switched_off):
-        waivers.setdefault(one.reason, {})[f"'{one.check}'" + (f" of {one.fact}" if one.fact else "")] = None
-    gaps = [
-        f"{reason} before the faults, which switched off {' and '.join(checks)}; "
-        "if that is normal, add a 'waive' to the network file"
-        for reason, checks in waivers.items()
-    ]
+    observed = [result for result in results if not result.starved]
+    gaps = [result.obstacle for result in observed if result.obstacle][:1]
+    gaps = gaps or waiver_advice(one for result in observed for one in result.switched_off)
     decided = {result.trial.series for result in results if result.counts}
     is_held_up = any(result.overdue_stops and result.trial.series not in decided for result in results)
     rules = Rule(STOPS, failures, gaps=[_PREVIOUS_HANGS] * is_held_up), Rule(CHECKS, gaps=gaps)
@@ -51,7 +47,7 @@ def cannot_be_judged(gate: Gate, results: Sequence[Result]) -> bool:
     """Return whether a launch is ruled out by what all scenarios share, such as the steady state."""
     if gate.candidate is None:
         return False
-    if any(result.switched_off and not result.starved for result in results):
+    if any((result.switched_off or result.obstacle) and not result.starved for result in results):
         return True
     is_spent = sum(one.uses_allowance for one in results) > gate.rules.allowed_inconclusive(gate.trials())
     return is_spent and not any(result.counts for result in results)

@@ -21,6 +21,7 @@ from runner.plan import planner
 from runner.records.blind_spots import Incident
 from runner.records.standard_checks import NotChecked
 from runner.records.stops import StopVerdict
+from runner.reports.digest.gate import gate_digest
 from runner.reports.gate import render_text
 from runner.scenario.checks.standard_checks import standard_checks
 from tests.runner.campaigns.builders import gate, results
@@ -237,6 +238,15 @@ def test_a_refusal_also_names_a_defect_from_before_the_faults():
     trials = results("a", "-", switched_off=(NotChecked("serves", "n7 is read-only"),))
     data = folder.to_json(standard, decide(standard, trials), trials, is_over=True)
     assert "n7 is read-only" in render_text(data, directory="runs")
+
+
+def test_an_obstacle_settles_the_gate_with_one_message():
+    standard = gate("a", "b", format=2, candidate=CANDIDATE)
+    trials = results("a", "?", obstacle="too fast")
+    decision = decide(standard, trials)
+    assert (decision.answer, decision.is_settled) == ("cannot tell", True)
+    digest = gate_digest(folder.to_json(standard, decision, trials, is_over=True))
+    assert [item.text for item in digest.items] == ["too fast"]
 
 
 def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial():

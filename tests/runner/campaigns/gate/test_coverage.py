@@ -82,9 +82,10 @@ def test_report_of_a_passed_gate_lists_blind_spots_and_incidents():
     ]
     definition = gate("a", "b", "c")
     stored = gates.to_json(definition, decide(definition, found), found, is_over=True)
-    assert render_text(stored, directory="d").splitlines()[:5] == [
+    assert render_text(stored, directory="d").splitlines()[:6] == [
         "LAUNCH  test (3 of 3 trials held)",
-        "  ok    rules passed: inconclusive, held, inputs, records",
+        "  ok    enough trials were conclusive, enough trials held, all trials had the",
+        "        same inputs, no trial is missing",
         "  !!    warning: b 1: n1 crashed at 3.0 s",
         "  --    not checked in every scenario and step: a halt",
         "  --    blind spots were not analysed in c",

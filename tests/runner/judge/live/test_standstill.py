@@ -50,7 +50,7 @@ def test_a_failed_steady_state_names_a_standstill(preset, top, height):
     status = watch.steady(66.0)
     assert status.failed
     assert (status.standstill and status.standstill.height) == height
-    assert (CHECK_SEND in status.reason) == (height is None)
+    assert status.remedy == (CHECK_SEND if height is None else CHECK_CHAIN)
 
 
 @pytest.mark.parametrize("that", ["nothing_lost", "serves"])

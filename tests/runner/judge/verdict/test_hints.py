@@ -8,8 +8,9 @@ N = names(4)
 
 def test_node_stalled_after_a_clock_fault_gets_a_wall_clock_timer_hint():
     def facts(t, n):
-        return chain(min(t, 20) if n == "n1" else t)
+        return chain(min(t, stalls_at) if n == "n1" else t)
 
+    stalls_at = 20
     journal = Journal(World(list(N), facts), until=45)
     journal.step("ahead", "clock", 10, 20, targets=["n1"], claims=("clock",))
     skewed = {"clocks": {"n1": {"offset_s": 30.0}}}
@@ -24,7 +25,10 @@ def test_node_stalled_after_a_clock_fault_gets_a_wall_clock_timer_hint():
     up = expect("after", "height >= 100", of="ahead", within="10s", hold="3s")
     (row,) = judge(scenario(up), journal.events()).expectations
     assert "wall-clock" not in row.reason
-    skewed["clocks"]["n1"]["offset_s"] = -30.0
+    stalls_at = 12
+    (row,) = judge(scenario(expectation), journal.events()).expectations
+    assert (row.verdict, row.hints) == ("violated", ())
+    stalls_at, skewed["clocks"]["n1"]["offset_s"] = 20, -30.0
     (row,) = judge(scenario(expectation), journal.events()).expectations
     assert "wall-clock" not in row.reason
 
@@ -57,3 +61,11 @@ def test_fact_that_no_node_reports_gets_a_hint_to_map_it_in_observe():
         assert (verdict.exit_code, words in verdict.reasons[0]) == (3, True), verdict.reasons
     verdict = judge(scenario(expect("always", {"no_conflict": "finalized"})), journal.events())
     assert "map finalized: [HEIGHT, HASH] in 'observe'" in verdict.remedies
+
+
+def test_nodes_that_cannot_be_compared_get_the_error_of_their_query_by_height():
+    journal = Journal(World(N[:2], lambda t, n: chain(4 * t + (n == "n1"))), until=30)
+    journal.add("audit", 29.9, fact="head", nodes={"n2": {"points": [], "asked": 4, "why": "status 507"}})
+    (row,) = judge(scenario(expect("always", {"no_conflict": "head"})), journal.events()).expectations
+    assert row.verdict == "unknown"
+    assert row.hints[0].endswith("n2: status 507")
