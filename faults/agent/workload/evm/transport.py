@@ -301,9 +301,7 @@ class EvmTransport:
             has_gap = yield from self._has_gap(sender)
             if has_gap and not has_paused:
                 self._is_ready, has_paused = False, True
-                yield from self._rpc.pause(
-                    _POLL_S
-                )  # after a reorg, transactions take a moment to return to the pool
+                yield from self._rpc.pause(_POLL_S)  # a reorg takes a moment to refill the pool
                 has_gap = yield from self._has_gap(sender)
             if has_gap or (yield from self._rpc.balance(sender.address)) < self._cost(
                 len(sender.unconfirmed) + _RESERVE
