@@ -389,7 +389,11 @@ class _Builder:
             return text[0] in "tT"
         if _INT.match(text):
             if len(text.lstrip("+-")) > MAX_DIGITS:
-                self.problem(position, f"the number is too large: use at most {MAX_DIGITS} digits")
+                if text.startswith("0x"):  # an address, a hash or a key
+                    return text
+                self.problem(
+                    position, f"the number is too large: use at most {MAX_DIGITS} digits, or put it in quotes"
+                )
                 return 0
             return int(text, 0) if text[:2] in ("0o", "0x") else int(text)
         if _FLOAT.match(text):
