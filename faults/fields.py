@@ -192,7 +192,7 @@ def parse_duration(value: Any) -> Duration:
 
 def _duration_hint(value: Any) -> str:
     """Suggest a duration for a bare number or a spelled-out unit; return "" for any other value."""
-    if isinstance(value, int | float) and not isinstance(value, bool):
+    if isinstance(value, int | float) and not isinstance(value, bool) and re.fullmatch(NUMBER, f"{value:g}"):
         return f" (did you mean {value:g}s?)"
     if isinstance(value, str) and (match := re.fullmatch(rf"({NUMBER}) ?({SPELLED_OUT_UNITS})", value)):
         number, unit = match[1], match[2]

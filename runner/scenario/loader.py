@@ -16,6 +16,8 @@ from faults.fault import NodeInfo
 from runner.networks.base import Missing
 from runner.scenario.document import overrides, parameters, yaml_parser
 from runner.scenario.document.chaostoolkit_settings import is_toolkit_syntax
+from runner.scenario.document.corrections import root_causes
+from runner.scenario.document.guesses import rewrites
 from runner.scenario.document.nesting import nesting_hint
 from runner.scenario.model import Network, Scenario
 from runner.scenario.networks import discovery
@@ -176,18 +178,42 @@ def _check(
     lookups are appended to ``notes``.
     """
     document = assembly.document
-    report = Report(
-        document.where, found=document.problems, notes=[] if notes is None else notes, misplaced=nesting_hint
-    )
+    scenario, report = _validate(assembly, params, origin, sha256, discovered, allow_exec=allow_exec)
+    if notes is not None:
+        notes += report.notes
+    if not report.causes or not isinstance(document.data, dict):
+        return scenario, report.found
+
+    def check(edited: yaml_parser.Document) -> Report:
+        copy = overrides.with_network(replace(assembly, document=edited, overridden=[*assembly.overridden]))
+        return _validate(copy, params, origin, sha256, discovered, allow_exec=False)[1]
+
+    return None, root_causes(document, report, check, rewrites)
+
+
+def _validate(
+    assembly: overrides.Assembly,
+    params: Mapping[str, Any],
+    origin: Mapping[str, Any],
+    sha256: str,
+    discovered: DiscoveredNodes | None,
+    *,
+    allow_exec: bool,
+) -> tuple[Scenario | None, Report]:
+    document = replace(assembly.document, problems=list(assembly.document.problems))
+    assembly = replace(assembly, document=document)
+    report = Report(document.where, found=document.problems, misplaced=nesting_hint)
     # The parser has already reported some positions. Marking them as settled suppresses follow-on errors.
     report.settled.update(
         Position(problem.file, problem.line, problem.column) for problem in document.problems
     )
     report.positions.update(report.settled)
     if not _check_document_kind(document.data, report):
-        return None, report.found
+        return None, report
     if document.problems and document.data == {}:  # nothing was parsed, so further errors would be noise
-        return None, report.found
+        return None, report
+    if document.problems and assembly.network_file and document.data.get("network") is None:
+        return None, report
     substitution = _build_substitution(assembly, params, report)
     data = substitution.document(document.data)
     report.note = partial(_value_hint, data, substitution)  # appended to each later message
@@ -199,7 +225,19 @@ def _check(
         assembly, data, report, dict(substitution.values), origin, sha256, spellings=substitution.spellings
     )
     scenario = checker.scenario(allow_exec=allow_exec)
-    return scenario and replace(scenario, used_parameters=substitution.effective), report.found
+    _drop_repeats_per_parameter(report, substitution)
+    return scenario and replace(scenario, used_parameters=substitution.effective), report
+
+
+def _drop_repeats_per_parameter(report: Report, substitution: parameters.Substitution) -> None:
+    reported = {name for name, value in substitution.values.items() if _parameter_value_problem(name, value)}
+    for problem, cause in list(report.causes.items()):
+        name = None if cause.is_key else substitution.came_from.get(cause.loc)
+        if name in reported:
+            report.found.remove(problem)
+            del report.causes[problem]
+        elif name:
+            reported.add(name)
 
 
 def _check_document_kind(data: Any, report: Report) -> bool:
@@ -257,7 +295,17 @@ def _build_substitution(
         for parameter, raw_value in values.items()
         if raw_value is not None
     }
-    return parameters.Substitution(unescaped, report, _parameter_texts(assembly, params, values))
+    return parameters.Substitution(
+        unescaped,
+        report,
+        _parameter_texts(assembly, params, values),
+        is_network_swapped=assembly.swapped,
+        reported_names={
+            name
+            for name in params.keys() - unescaped.keys()
+            if overrides.is_network_parameter(assembly, name)
+        },
+    )
 
 
 def _unescape_dollars(value: Any) -> Any:
@@ -292,7 +340,7 @@ def _report_unused(
         return
     for name in substitution.values:
         if name not in substitution.used:
-            report.add(("parameters", name), f"parameter '{name}' is never used", key=True)
+            report.add_unused(("parameters", name), f"parameter '{name}' is never used")
 
 
 def report_null_values(data: Any, loc: Loc, report: Report) -> None:
@@ -312,6 +360,8 @@ def report_null_values(data: Any, loc: Loc, report: Report) -> None:
             report.add(child_loc, message, key=True)
             # Suppress follow-on errors at both the value and its key.
             report.settled.update((report.value_position(child_loc), report.key_position(child_loc)))
+            if len(loc) > 1:
+                report.incomplete.add(loc)
         elif (
             isinstance(value, dict | list)
             and child_loc != ("sweep",)

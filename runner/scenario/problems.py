@@ -8,7 +8,7 @@ from __future__ import annotations
 import difflib
 import re
 import unicodedata
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -44,6 +44,28 @@ class Problem:
         return f"{position}: {self.message}"
 
 
+@dataclass(frozen=True)
+class UnknownName:
+    """A ``word`` that is none of the ``known`` names. ``otherwise`` ends the message if none of them fits."""
+
+    message: str
+    word: str
+    known: Sequence[str]
+    otherwise: str = ""
+
+    def __str__(self) -> str:
+        return self.message + (spelling_hint(self.word, self.known) or self.otherwise)
+
+
+@dataclass(frozen=True)
+class Cause:
+    """The key or value that a problem is about."""
+
+    loc: Loc
+    is_key: bool
+    unknown: UnknownName | None
+
+
 @dataclass
 class Report:
     """Collects problems. ``where`` maps a document path to the position of its value or key."""
@@ -61,18 +83,38 @@ class Report:
     """Results of external inventory lookups, shown to the user before any host is touched."""
     misplaced: Callable[[Loc], str] = field(default=lambda loc: "", kw_only=True)
     """Returns a hint if an unknown key is valid at an adjacent level."""
+    causes: dict[Problem, Cause] = field(default_factory=dict, init=False)
+    unused: set[Problem] = field(default_factory=set, init=False)
+    """The problems about declarations that nothing uses."""
+    incomplete: set[Loc] = field(default_factory=set, init=False)
+    """The containers in which a value is missing, so that they cannot be judged as a whole."""
 
-    def add(self, loc: Loc, message: str, *, key: bool = False, settle: bool = False) -> None:
+    def add(self, loc: Loc, message: str | UnknownName, *, key: bool = False, settle: bool = False) -> None:
         """Record a problem with the value or key at ``loc``. ``settle`` suppresses follow-on errors."""
         position = self.where(loc, key)
-        if position in self.settled:
+        unknown = message if isinstance(message, UnknownName) else None
+        if position in self.settled or (loc in self.incomplete and not unknown):
             return
         if settle:
             self.settled.add(position)
         self.positions.add(position)
         self.document_paths.add(loc)
         # ``note`` returns a hint for the value, such as the parameter that supplied it.
-        self.found.append(Problem(position.file, position.line, position.column, message + self.note(loc)))
+        self.found.append(
+            Problem(position.file, position.line, position.column, f"{message}{self.note(loc)}")
+        )
+        self.causes[self.found[-1]] = Cause(loc, key, unknown)
+
+    def add_unused(self, loc: Loc, message: str) -> None:
+        """Record that nothing uses the declaration at ``loc``."""
+        count = len(self.found)
+        self.add(loc, message, key=True)
+        self.unused.update(self.found[count:])
+
+    def unknown_key(self, loc: Loc, known: Sequence[str], subject: str = "") -> UnknownName:
+        """Describe the key at ``loc``, which the mapping called ``subject`` does not have."""
+        message = f"unknown key '{loc[-1]}'" + (f" in {subject}" if subject else "")
+        return UnknownName(message, str(loc[-1]), known, self.misplaced(loc) or available(known, limit=40))
 
     def value_position(self, loc: Loc) -> Position:
         """Return the source position of the value at ``loc``."""
@@ -111,6 +153,16 @@ def closest_name(word: str, known: Iterable[str]) -> str:
     return ""
 
 
+def is_obvious(word: str, name: str) -> bool:
+    """Return whether ``word`` is a synonym of ``name`` or a slip in typing it, and not merely similar."""
+    return is_typo(word, name) or bool(synonym_among(word, [name]))
+
+
+def is_typo(word: str, name: str) -> bool:
+    """Return whether ``word`` differs from ``name`` only in a few letters, or in their order."""
+    return difflib.SequenceMatcher(None, word.lower(), name).ratio() >= 0.75 or sorted(word) == sorted(name)
+
+
 def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
     """Return whether an unknown key looks like ``key``, to avoid also reporting ``key`` as missing.
 
@@ -123,10 +175,18 @@ def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
 def nearest_or_all(word: str, known: Iterable[str], *, limit: int = 12) -> str:
     """Suggest the closest valid name. If none is close, list the names when there are at most ``limit``."""
     names = list(known)
-    hint = spelling_hint(word, names)
-    if not hint and 0 < len(names) <= limit:
-        return f" (available: {', '.join(names)})"
-    return hint
+    return spelling_hint(word, names) or available(names, limit=limit)
+
+
+def unknown_name(message: str, word: str, known: Iterable[str], *, if_none: str = "") -> UnknownName:
+    """Describe an unknown name. Without a suggestion, the message lists the known names, or ``if_none``."""
+    names = list(known)
+    return UnknownName(message, word, names, available(names) or if_none)
+
+
+def available(names: Sequence[str], *, limit: int = 12) -> str:
+    """List the valid names, if there are at most ``limit``."""
+    return f" (available: {', '.join(names)})" if 0 < len(names) <= limit else ""
 
 
 def typo_hint(text: str) -> str:
@@ -156,13 +216,18 @@ def _replacement(character: str, text: str) -> str:
     return _PLAIN.get(unicodedata.category(character), "")
 
 
+def value_at(data: Any, loc: Loc) -> Any:
+    """Return the value at a document path, or None if there is none."""
+    for part in loc:
+        is_key = isinstance(data, dict) and part in data
+        is_index = isinstance(data, list) and isinstance(part, int) and part < len(data)
+        data = data[part] if is_key or is_index else None
+    return data
+
+
 def typo_hint_at(data: Any, loc: Loc) -> str:
     """Return a hint about a stray space or Unicode look-alike in the value or key at ``loc``, if any."""
-    value = data
-    for part in loc:
-        is_key = isinstance(value, dict) and part in value
-        is_index = isinstance(value, list) and isinstance(part, int) and part < len(value)
-        value = value[part] if is_key or is_index else None
+    value = value_at(data, loc)
     key = loc[-1] if loc else None
     if loc[:1] in (("timeline",), ("expect",), ("abort",), ("define",)):
         # A list item that lacks a space is read as text, or as the key of a mapping.

@@ -45,7 +45,7 @@ from runner.scenario.networks.links import check_links
 from runner.scenario.networks.network import ParsedNetwork, read_network, read_standard_fields
 from runner.scenario.networks.node_variables import check_templates
 from runner.scenario.networks.versions import check_upgrades
-from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all
+from runner.scenario.problems import Loc, Report, misspelt
 from runner.scenario.timeline.steps import ParsedStep, read_step
 from runner.scenario.timeline.target_checks import check_choices, node_infos
 from runner.scenario.timeline.timing_checks import check_phases, check_times
@@ -108,6 +108,7 @@ class Checker:
             plugins=PluginUsage(origin),
             format=1 if data.get("seatrial") == 1 else 2,
             has_network_workload=assembly.has_network_workload,
+            lookups=assembly.lookups,
         )
 
     def scenario(self, *, allow_exec: bool = False) -> Scenario | None:
@@ -123,6 +124,7 @@ class Checker:
         names = collect_names(
             parsed_network.groups, parsed_network.complete, parsed_network.units or {}, self.context
         )
+        names.has_all_units = parsed_network.units is not None
         self._read_definitions()
         parsed_steps = self._read_timeline(names)
         expectations = self._read_list("expect", self._read_expectation)
@@ -204,8 +206,7 @@ class Checker:
             )
         for key in self.data:
             if key not in TOP_KEYS:
-                hint = self.report.misplaced((key,)) or nearest_or_all(key, TOP_KEYS, limit=len(TOP_KEYS))
-                self.report.add((key,), f"unknown key '{key}'{hint}", key=True)
+                self.report.add((key,), self.report.unknown_key((key,), TOP_KEYS), key=True)
         self.context.free_text(("about",))
         simple_keys = TopFields.model_fields.keys() - StandardFields.model_fields.keys()
         simple_fields = {name: value for name, value in self.data.items() if name in simple_keys}
@@ -260,6 +261,11 @@ class Checker:
         """Parse each item of a top-level list with ``read_item``, leaving out the invalid ones."""
         raw = self.data.get(key)
         if raw is None:
+            return []
+        if isinstance(raw, dict) and raw and raw.keys() <= set(TOP_KEYS):
+            for name in raw:
+                text = f"'{name}' belongs at the top level: unindent it, and remove the empty '{key}'"
+                self.report.add((key, name), text, key=True)
             return []
         if not isinstance(raw, list):
             self.report.add((key,), f"'{key}' must be a list: begin each item with '- '")

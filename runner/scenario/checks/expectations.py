@@ -85,7 +85,7 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedE
     """
     if not isinstance(raw, dict):
         context.report.add(
-            loc, "an expectation must be a mapping, such as {after: split, within: 15s, that: connected}"
+            loc, "an expectation must be a mapping, such as {after: faults, within: 15s, that: connected}"
         )
         return None
     phase = _read_phase(raw, loc, context)

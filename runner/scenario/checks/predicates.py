@@ -20,7 +20,7 @@ from runner.predicates.predicate import Predicate, catalogue
 from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.model import All, Is, Named, Not, That
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, UnknownName
 
 if TYPE_CHECKING:
     from runner.predicates.service.workload import WorkloadPredicate
@@ -145,7 +145,7 @@ def _is_fact(name: str, context: Context) -> bool:
     return not difflib.get_close_matches(name, [*context.predicates, *context.defined], n=1, cutoff=0.8)
 
 
-def _unknown_name_message(word: str, context: Context) -> str:
+def _unknown_name_message(word: str, context: Context) -> str | UnknownName:
     """Return the error for an unknown name in a condition: a plug-in's problem, or a suggestion."""
     if plugin_problem := catalogue().problem(word):
         return plugin_problem
@@ -157,7 +157,12 @@ def _unknown_name_message(word: str, context: Context) -> str:
         "not",
         "is",
     ]
-    return f"'{word}' is not a known predicate or fact" + nearest_or_all(word, dict.fromkeys(known_names))
+    return UnknownName(
+        f"'{word}' is not a known predicate or fact",
+        word,
+        known_names,
+        ": 'seatrial explain' lists the predicates",
+    )
 
 
 def _read_definition(name: str, loc: Loc, context: Context) -> That | None:
@@ -259,6 +264,7 @@ def _read_mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | Non
         return None
     if _is_predicate(name, context):
         return _read_predicate(name, value, value_loc, context, text=_as_written(name, value))
+    message: str | UnknownName
     if _BARE.match(name) and name in (context.facts or ()):
         message = f"'{name}' is a fact: write a comparison, '{name} >= 3', or {{is: {name} >= 3, of: …}}"
     else:

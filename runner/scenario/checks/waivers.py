@@ -14,7 +14,7 @@ from runner.records.standard_checks import AppliedWaiver
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import All, Expectation, Named, Network, Scenario, Step
 from runner.scenario.observers.observe import protocols_of
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, unknown_name
 
 WHOLE_RUN = frozenset(name for name, row in STANDARD.items() if "steps" not in row.waivable_by)
 """The checks whose failures cannot be traced to one step."""
@@ -131,10 +131,10 @@ def check_waivers(
     for index, waiver in enumerate(waivers):
         for name in () if is_shared else waiver.steps or ():
             if name not in known:
-                text = f"'{name}' is neither a step nor a kind of fault{nearest_or_all(name, known)}"
+                text = unknown_name(f"'{name}' is neither a step nor a kind of fault", name, known)
                 context.report.add((*loc, index, "steps"), text)
         if waiver.fact and context.facts is not None and waiver.fact not in context.facts:
-            text = f"there is no fact '{waiver.fact}'{nearest_or_all(waiver.fact, sorted(context.facts))}"
+            text = unknown_name(f"there is no fact '{waiver.fact}'", waiver.fact, sorted(context.facts))
             context.report.add((*loc, index, "fact"), text)
         if _is_undecidable(waiver, timeline):
             context.report.add(

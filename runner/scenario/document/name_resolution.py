@@ -19,7 +19,13 @@ from runner.scenario.checks.expectations import split_occurrence
 from runner.scenario.document.parse_context import Context, Mention
 from runner.scenario.networks.groups import ParsedGroup
 from runner.scenario.observers.fact_types import COUNT_FACTS, TIME_FACTS, FactType, builtin_types, type_error
-from runner.scenario.problems import Loc, nearest_or_all, spelling_hint
+from runner.scenario.problems import (
+    Loc,
+    UnknownName,
+    available,
+    is_obvious,
+    unknown_name,
+)
 from runner.scenario.timeline.steps import ParsedStep, faults_in
 
 RESERVED = frozenset({"nodes", "faults", "rest", "next", "end"})
@@ -36,6 +42,8 @@ class Names:
     steps: dict[str, ParsedStep] = field(default_factory=dict)
     units: Mapping[str, float] = field(default_factory=dict)
     zones: frozenset[str] = frozenset()
+    has_all_steps: bool = True
+    has_all_units: bool = True
 
     def all(self) -> list[str]:
         """Return all valid target names, for suggestions."""
@@ -125,6 +133,7 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
     ``raw`` is the unvalidated timeline. An explicit name that is reserved or taken is reported.
     """
     items = raw if isinstance(raw, list) else []
+    names.has_all_steps = isinstance(raw, list) or not (raw or context.report.found_within(("timeline",)))
     # Names that are taken. Explicit step names are registered first, so that generated names avoid them.
     kind_by_name = dict.fromkeys(names.nodes, "node") | {
         group: "group" for group in names.groups if group != "nodes"
@@ -135,6 +144,8 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
         if isinstance(name, str) and re.fullmatch(NAME, name):
             _register_name(name, "step", ("timeline", index, "name"), kind_by_name, names, context)
             explicit[index] = name
+        elif not isinstance(item, dict) or "name" in item:
+            names.has_all_steps = False
     step_names = []
     for index, item in enumerate(items):
         if index in explicit:
@@ -196,20 +207,24 @@ def _check_target(mention: Mention, names: Names, context: Context) -> None:
         context.report.add(mention.loc, text)
     elif selector == "faults":
         context.report.add(mention.loc, "'faults' is not a set of nodes: name the step")
-    elif names.complete:
-        context.report.add(
-            mention.loc, f"there is no node, group or step '{selector}'{_name_hint(selector, names)}"
-        )
+    elif names.complete and names.has_all_steps:
+        context.report.add(mention.loc, _unknown_target(selector, names, context))
 
 
-def _name_hint(unknown: str, names: Names) -> str:
-    """Suggest a fix for an unknown name: a zone, a node name prefix, a similar name or a fact."""
-    if unknown in names.zones:
-        return f": it is a zone, write {{zone: {unknown}}}"
-    if any(name.startswith(unknown) and name[len(unknown) :].isdigit() for name in names.nodes):
-        return f": nodes are called {unknown}1 and so on; write '{unknown}*', or give them 'group: {unknown}'"
-    by_fact = f": to select nodes by an observed fact, write {{where: {unknown}}}"
-    return spelling_hint(unknown, names.all()) or (by_fact if re.fullmatch("[a-z_]+", unknown) else "")
+def _unknown_target(word: str, names: Names, context: Context) -> str | UnknownName:
+    message = f"there is no node, group or step '{word}'"
+    if word in names.zones:
+        return f"{message}: it is a zone, write {{zone: {word}}}"
+    if any(name.startswith(word) and name[len(word) :].isdigit() for name in names.nodes):
+        return f"{message}: nodes are called {word}1 and so on; write '{word}*', or give them 'group: {word}'"
+    if word in (context.facts or ()):
+        return f"{message}: to select nodes by an observed fact, write {{where: {word}}}"
+    remedy = f": name a node, such as '{min(names.nodes, default='n1')}'"
+    if re.fullmatch("[a-z_]+", word):
+        remedy += f", or add a fact '{word}' to 'observe' and select by it with 'where'"
+    # 'node7' resembles 'nodes', but does not mean all of them.
+    known = [name for name in names.all() if name != "nodes" or not word[-1:].isdigit()]
+    return UnknownName(message, word.partition(".")[0], known, remedy)
 
 
 def _check_step_target(selector: str, mention: Mention, names: Names, context: Context) -> None:
@@ -233,13 +248,13 @@ def _check_step_target(selector: str, mention: Mention, names: Names, context: C
     sides = parsed.step.fault.side_names()
     if len(suffixes) > 1 or (sides is not None and suffixes[0] not in sides):
         side = ".".join(suffixes)
-        hint = nearest_or_all(side, sorted(sides)) if sides else f": '{parsed.kind}' has none"
-        context.report.add(mention.loc, f"step '{name}' has no side '{side}'{hint}")
+        text, remedy = f"step '{name}' has no side '{side}'", "" if sides else f": '{parsed.kind}' has none"
+        context.report.add(mention.loc, unknown_name(text, side, sorted(sides or ()), if_none=remedy))
 
 
 def _check_occurrence(parsed: ParsedStep, number: int, loc: Loc, context: Context) -> None:
     """Report an occurrence number that the step's ``repeat`` does not produce."""
-    if parsed.step is None:
+    if parsed.step is None or context.report.found_within((*parsed.loc, "repeat")):
         return
     repeat = parsed.step.repeat
     if repeat is None:
@@ -252,11 +267,10 @@ def _named_step(reference: str, loc: Loc, names: Names, context: Context) -> Par
     """Return the step that ``STEP`` or ``STEP.N`` refers to, and report an unknown step or occurrence."""
     name, occurrence = split_occurrence(reference)
     parsed = names.steps.get(name)
-    if parsed is None:
-        context.report.add(
-            loc, f"there is no step '{name}'" + nearest_or_all(name, step_names(names.steps.values()))
-        )
-    elif occurrence is not None:
+    if parsed is None and names.has_all_steps:
+        known = step_names(names.steps.values())
+        context.report.add(loc, unknown_name(f"there is no step '{name}'", name, known))
+    elif parsed is not None and occurrence is not None:
         _check_occurrence(parsed, occurrence, loc, context)
     return parsed
 
@@ -271,7 +285,7 @@ def _check_step(mention: Mention, names: Names, context: Context) -> None:
     """Report a reference to an unknown step, or to ``faults`` in an empty timeline."""
     reference = mention.value
     if reference == "faults":
-        if not names.steps:
+        if not names.steps and names.has_all_steps:
             context.report.add(mention.loc, "there are no faults: the timeline is empty")
         return
     _named_step(reference, mention.loc, names, context)
@@ -282,11 +296,9 @@ def _check_time(mention: Mention, names: Names, context: Context) -> None:
     time_spec: Moment = mention.value
     _check_duration(Mention("duration", time_spec.plus, mention.loc), names, context)
     if time_spec.anchor in ("next", "nth"):  # as in "next epoch" or "epoch 3"
-        if time_spec.name not in names.units:
-            hint = spelling_hint(time_spec.name, names.units) or (
-                f" (available: {', '.join(names.units)})" if names.units else ": define it in network.units"
-            )
-            context.report.add(mention.loc, f"the network has no unit '{time_spec.name}'{hint}")
+        if time_spec.name not in names.units and names.has_all_units:
+            text, remedy = f"the network has no unit '{time_spec.name}'", ": define it in network.units"
+            context.report.add(mention.loc, unknown_name(text, time_spec.name, names.units, if_none=remedy))
     elif time_spec.anchor in ("start", "end"):  # as in "split + 5s" or "end of split"
         parsed = _named_step(time_spec.name, mention.loc, names, context)
         if parsed is not None and parsed.index == mention.step and mention.step >= 0:
@@ -296,15 +308,15 @@ def _check_time(mention: Mention, names: Names, context: Context) -> None:
 def _check_duration(mention: Mention, names: Names, context: Context) -> None:
     """Report a duration in a protocol time unit that the network does not define."""
     duration: Duration = mention.value
-    if not duration.is_protocol:
+    if not (duration.is_protocol and names.has_all_units):
         return
     if duration.unit not in names.units and duration.unit.removesuffix("s") not in names.units:
         known_units = sorted(_unit_words(names.units) | set(CLOCK_UNITS))
-        hint = (
-            spelling_hint(duration.unit, known_units)
-            or f" (available: {', '.join([*CLOCK_UNITS, *names.units])})"
+        text = f"'{duration}': there is no unit '{duration.unit}'"
+        context.report.add(
+            mention.loc,
+            UnknownName(text, duration.unit, known_units, available([*CLOCK_UNITS, *names.units])),
         )
-        context.report.add(mention.loc, f"'{duration}': there is no unit '{duration.unit}'{hint}")
 
 
 def _check_interval(mention: Mention, names: Names, context: Context) -> None:
@@ -321,11 +333,9 @@ def _check_graph(mention: Mention, names: Names, context: Context) -> None:
     """
     known_graphs = [*OBSERVED_GRAPHS, *sorted(context.graphs)]
     if context.facts is not None and mention.value not in known_graphs:
-        hint = (
-            spelling_hint(mention.value, known_graphs)
-            or f" ({', '.join(known_graphs)}): add it to 'graphs' in 'observe'"
-        )
-        context.report.add(mention.loc, f"'{mention.value}' is not a known graph{hint}")
+        text = f"'{mention.value}' is not a known graph"
+        remedy = f" ({', '.join(known_graphs)}): add it to 'graphs' in 'observe'"
+        context.report.add(mention.loc, UnknownName(text, mention.value, known_graphs, remedy))
 
 
 def _check_fact(mention: Mention, names: Names, context: Context) -> None:
@@ -342,10 +352,12 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
         if fact in names.units and not isinstance(mention.value, Bound):
             return  # the name refers to a protocol time unit
         known_facts = sorted({*context.facts, *builtin_types(context.facts)})
-        hint = spelling_hint(fact, known_facts) or f" (available: {', '.join(known_facts)})"
-        if remedy := context.withdrawn_facts.get(fact):
-            hint = f": {remedy}"
-        context.report.add(mention.loc, f"no observer provides the fact '{fact}'{hint}")
+        text = f"no observer provides the fact '{fact}'"
+        # Any fact would be accepted, so a merely similar one would silently check something else.
+        similar = [name for name in known_facts if is_obvious(fact, name)]
+        unknown = UnknownName(text, fact, similar, available(known_facts, limit=len(known_facts)))
+        remedy = context.withdrawn_facts.get(fact)
+        context.report.add(mention.loc, f"{text}: {remedy}" if remedy else unknown)
         return
     # The scenario stored with a run must stay readable. Its mistyped bounds are unknown.
     types = dict.fromkeys((*COUNT_FACTS, *(context.facts or ())), FactType()) | types
@@ -372,4 +384,4 @@ def check_definitions(context: Context, *, report_unused: bool = True) -> None:
         elif name in (context.facts or ()) or name in COUNT_FACTS | TIME_FACTS:
             context.report.add(definition_loc, f"'{name}' is already the name of a fact", key=True)
         elif report_unused and name not in context.used_definitions:
-            context.report.add(definition_loc, f"'{name}' is defined and never used", key=True)
+            context.report.add_unused(definition_loc, f"'{name}' is defined and never used")

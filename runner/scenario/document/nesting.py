@@ -22,7 +22,16 @@ _SECTIONS = {
 def nesting_hint(loc: Loc) -> str:
     """Return where the unknown key at ``loc`` belongs, or "" if no adjacent section has it."""
     path = tuple(part for part in loc[:-1] if isinstance(part, str))
-    for section, (place, keys) in _SECTIONS.items():
+    for section, (_, keys) in _SECTIONS.items():
         if section != path and (section == path[:-1] or section[:-1] == path) and loc[-1] in keys:
-            return f": it belongs {place}; check the indentation or the braces"
+            return belongs_in(section)
     return ""
+
+
+def belongs_in(loc: Loc, *, renamed: str = "") -> str:
+    """Return the hint to move a key into the mapping at ``loc``."""
+    path = tuple(part for part in loc if isinstance(part, str))
+    place = _SECTIONS[path][0] if path in _SECTIONS else f"under '{path[-1]}'"
+    return f": it belongs {place}" + (
+        f", as '{renamed}'" if renamed else "; check the indentation or the braces"
+    )

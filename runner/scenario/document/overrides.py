@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from faults.fields import NAME
-from runner.scenario.document.yaml_parser import MAX_BYTES, Document, read
+from runner.scenario.document.lookups import Lookups
+from runner.scenario.document.yaml_parser import MAX_BYTES, MAX_DIGITS, Document, read
 from runner.scenario.problems import Loc, Position, Problem, spelling_hint
 
 NETWORK_FILES = (".yaml", ".yml", ".json")
@@ -37,6 +38,7 @@ class Assembly:
     overridden: list[Loc] = field(default_factory=list)
     has_network_workload: bool = False
     """Whether the scenario's ``workload`` has come from its network."""
+    lookups: Lookups = field(default_factory=Lookups, kw_only=True)
 
     def problem(self, mark: Position, message: str) -> None:
         """Record a problem at a source position."""
@@ -60,9 +62,14 @@ def assemble(
     for override in sets:
         _apply_override(assembly, override)
     # Last, because an override may have changed which file ``network`` names.
+    return with_network(assembly)
+
+
+def with_network(assembly: Assembly) -> Assembly:
+    """Include the network file that the document names, and adopt or drop the network's workload."""
     _include_named_network(assembly)
     _adopt_network_workload(assembly)
-    data = document.data
+    data = assembly.document.data
     if isinstance(data.get("network"), dict) and "workload" in data["network"]:  # nothing uses it
         del data["network"]["workload"]
         assembly.overridden.append(("network", "workload"))
@@ -308,7 +315,8 @@ def parameters_of(
                 Position(option), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
             )
             continue
-        if isinstance(value, str):  # text from the command line is parsed as YAML
+        # Text from the command line is parsed as YAML. An amount such as 10^21 wei stays text.
+        if isinstance(value, str) and not (value.isdecimal() and len(value) > MAX_DIGITS):
             parsed = value_of(value, option)
             assembly.document.problems.extend(parsed.problems)
             if parsed.data is None and not parsed.problems:

@@ -15,7 +15,7 @@ from runner.networks import arithmetic, topology
 from runner.networks.deploy.config import VARIABLE as DEPLOYMENT
 from runner.networks.description import NAME_END
 from runner.scenario.document.chaostoolkit_settings import is_toolkit_syntax, variables
-from runner.scenario.problems import Loc, Report, nearest_or_all, typo_hint
+from runner.scenario.problems import Loc, Report, UnknownName, available, closest_name, is_typo, typo_hint
 from runner.workload.config import REQUEST_VARIABLES
 from runner.yaml_size import MAX_EXPANDED_BYTES
 
@@ -83,6 +83,10 @@ class Substitution:
     """Total bytes substituted so far."""
     effective: frozenset[str] = field(default=frozenset(), init=False)
     """The parameters that change more than the scenario's name and description."""
+    is_network_swapped: bool = field(default=False, kw_only=True)
+    """Whether ``--network`` supplied the network, whose parameters the scenario need not declare."""
+    reported_names: set[str] = field(default_factory=set, kw_only=True)
+    """The names without a value that already have an error."""
 
     def document(self, data: Any) -> Any:
         """Return a copy of the document with all parameters substituted."""
@@ -270,8 +274,7 @@ class Substitution:
         if per_node:
             self._check_node_variable(name, suffix, loc)
         else:
-            hint = nearest_or_all(name, self.values)
-            self.report.add(loc, f"there is no parameter '{name}'{hint}", settle=True)
+            self._report_unknown(f"there is no parameter '{name}'", name, list(self.values), loc)
         return reference
 
     def _parameter_prefix(self, name: str) -> str:
@@ -303,10 +306,28 @@ class Substitution:
         ):
             return
         known = sorted({*self.values, *node_variables})
-        hint = nearest_or_all(name, known)
+        self._report_unknown(f"'${name}' is neither a parameter nor a node variable", name, known, loc)
+
+    def _report_unknown(self, message: str, name: str, known: list[str], loc: Loc) -> None:
+        """Report the first use of an unknown name, and suppress the errors of the values that contain it."""
+        if name in self.reported_names:
+            self.report.settled.add(self.report.value_position(loc))
+            self.report.document_paths.add(loc)
+            return
+        self.reported_names.add(name)
+        remedy = f"declare it, as in 'parameters: {{{name}: VALUE}}'"
+        if self.is_network_swapped and loc[0] in _PER_NODE_SECTIONS:
+            remedy = f"pass --param {name}=VALUE"
+        if loc[:2] == ("network", "nodes") and name in ("peers", "seeds", "bootnodes", "cluster", "nodes"):
+            remedy = f"give the group 'lists: {{{name}: {{of: nodes, each: $address:7000}}}}', or {remedy}"
         if prefix := max(filter(name.startswith, known), key=len, default=""):
-            hint += f" (before other text, write ${{{prefix}}} in quotes)"
-        self.report.add(loc, f"'${name}' is neither a parameter nor a node variable{hint}", settle=True)
+            message += f" (before other text, write ${{{prefix}}} in quotes)"
+        closest = closest_name(name, known)
+        similar = [closest] if is_typo(name, closest) else []
+        unknown = UnknownName(message, name, similar, f": {remedy}{available(known)}")
+        if self.is_network_swapped:  # '$state' is more likely a missing parameter than a misspelt '$stake'
+            unknown = UnknownName(f"{message}: {remedy}", name, similar)
+        self.report.add(loc, unknown, settle=True)
 
 
 def recorded(values: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:

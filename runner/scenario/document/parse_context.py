@@ -20,6 +20,7 @@ from faults.request import Request
 from runner.judge.findings.evidence import Gap
 from runner.networks.inventory.host import Host
 from runner.predicates.predicate import Predicate, catalogue
+from runner.scenario.document.lookups import Lookups
 from runner.scenario.document.pydantic_errors import fields_of
 from runner.scenario.files.plugin_usage import PluginUsage
 from runner.scenario.model import ForeignProgram, Is, That
@@ -90,6 +91,7 @@ class Context:
     """The network's operations by name; None if a declaration is invalid."""
     format: int = field(default=1, kw_only=True)
     has_network_workload: bool = field(default=False, kw_only=True)
+    lookups: Lookups = field(default_factory=Lookups, kw_only=True)
 
     def reserves(self, name: str) -> bool:
         """Return whether a name always means a predicate, even if a fact or definition has that name too.

@@ -13,16 +13,18 @@ import typing
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
+from string import ascii_lowercase
 from typing import Any, TypeVar
 
 from pydantic import BaseModel, ValidationError
 
 from faults.fields import format_value
-from runner.scenario.document.synonyms import synonym_among
-from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all, spelling_hint
+from runner.scenario.problems import Loc, Report, UnknownName, misspelt, value_at
 
 Model = TypeVar("Model", bound=BaseModel)
 
+_SIDE_NAMES = tuple(ascii_lowercase)
+"""The keys under which a partition validates a list of sides."""
 
 LEGACY = re.compile(r"(?:yes|no|on|off|y|n)\Z", re.IGNORECASE)
 _NUMBER = re.compile(r"[-+]?\d{1,30}(?:\.\d+)?")
@@ -95,31 +97,34 @@ def _report_errors(
     """
     invalid_keys: set[str] = set()
     # The messages by (document path, whether they concern the key rather than the value).
-    by_loc: dict[tuple[Loc, bool], list[str]] = {}
+    by_loc: dict[tuple[Loc, bool], list[str | UnknownName]] = {}
     with_missing_fields: set[Loc] = set()
-    for detail in error.errors(include_url=False):
+    details = error.errors(include_url=False)
+    paths = [_document_path(raw, detail["loc"]) for detail in details]
+    containers = {path[:length] for path in paths for length in range(len(path))}
+    for detail, path in zip(details, paths, strict=True):
         pydantic_loc = detail["loc"]
         if pydantic_loc and isinstance(pydantic_loc[0], str):
             invalid_keys.add(pydantic_loc[0])
-        path = _document_path(raw, pydantic_loc)
+        if detail["type"] in _EXPECTED and path in containers:  # another member of the union has this type
+            continue
         if detail["type"] == "missing":
-            parent = _value_at(raw, path)
+            parent = value_at(raw, path)
             # A misspelt key is reported as unknown, so it is not also reported as missing.
             if isinstance(parent, dict) and misspelt(
                 str(pydantic_loc[-1]), parent, _allowed_keys(cls, pydantic_loc[:-1])
             ):
                 continue
             with_missing_fields.add(loc + path)
-        path, is_key, message = _locate_problem(
-            cls, detail, raw, path, subject, report.misplaced(loc + path) if path else ""
-        )
-        if error.error_count() <= _MAX_RETRIED_ERRORS and not is_key and _is_valid_unquoted(cls, raw, path):
-            message = quoted_number(_value_at(raw, path))
-        by_loc.setdefault((loc + path, is_key), []).append(message)
+        blamed, is_key, message = _locate_problem(cls, detail, raw, path, subject, loc, report)
+        if error.error_count() <= _MAX_RETRIED_ERRORS and not is_key and _is_valid_unquoted(cls, raw, blamed):
+            message = quoted_number(value_at(raw, blamed))
+        by_loc.setdefault((loc + blamed, is_key), []).append(message)
     for (error_loc, is_key), messages in by_loc.items():
         # Several messages for one value are the alternatives of a union, unless fields are missing.
         separator = "; " if error_loc in with_missing_fields else "; or "
-        report.add(error_loc, separator.join(dict.fromkeys(messages)), key=is_key)
+        texts = dict.fromkeys(map(str, messages))
+        report.add(error_loc, messages[0] if len(texts) == 1 else separator.join(texts), key=is_key)
     return invalid_keys
 
 
@@ -129,11 +134,11 @@ def quoted_number(value: Any) -> str:
 
 
 def _is_valid_unquoted(cls: type[BaseModel], raw: Any, path: Loc) -> bool:
-    text = _value_at(raw, path)
+    text = value_at(raw, path)
     if not (path and isinstance(text, str) and _NUMBER.fullmatch(text)):
         return False
     unquoted = deepcopy(raw)
-    _value_at(unquoted, path[:-1])[path[-1]] = float(text) if "." in text else int(text)
+    value_at(unquoted, path[:-1])[path[-1]] = float(text) if "." in text else int(text)
     try:
         cls.model_validate(unquoted)
     except ValidationError as error:
@@ -150,31 +155,25 @@ def _as_arguments(command: str) -> str:
     return f"[{', '.join(one if plain.fullmatch(one) else json.dumps(one) for one in arguments)}]"
 
 
-def _unknown_key(name: str, known: list[str], subject: str, misplaced: str = "") -> str:
-    hint = misplaced if misplaced and not synonym_among(name, known) else nearest_or_all(name, known)
-    return f"unknown key '{name}'" + (f" in {subject}" if subject else "") + hint
-
-
 def _locate_problem(
-    cls: type[BaseModel], detail: Any, raw: Any, path: Loc, subject: str, misplaced: str
-) -> tuple[Loc, bool, str]:
+    cls: type[BaseModel], detail: Any, raw: Any, path: Loc, subject: str, loc: Loc, report: Report
+) -> tuple[Loc, bool, str | UnknownName]:
     """Return (document path, whether it points at a key, message) for the pydantic error ``detail``.
 
     The error arose at ``path`` while validating ``raw`` as ``cls``. ``subject`` names ``raw`` in messages.
     """
     kind, error_loc = detail["type"], detail["loc"]
     if kind == "extra_forbidden":
-        return (
-            path,
-            True,
-            _unknown_key(str(error_loc[-1]), _allowed_keys(cls, error_loc[:-1]), subject, misplaced),
-        )
+        key_loc = (*loc, *path[:-1], error_loc[-1])
+        return path, True, report.unknown_key(key_loc, _allowed_keys(cls, error_loc[:-1]), subject)
     if kind == "missing":
         return path, False, _missing_message(cls, error_loc, subject)
     if kind == "union_tag_not_found":
-        return _missing_tag_problem(cls, error_loc, path, _value_at(raw, path))
+        return _missing_tag_problem(cls, error_loc, path, value_at(raw, path))
     message = _format_error(detail)
-    value = _value_at(raw, path)
+    if kind == "model_type":
+        message = f"{message} (its keys: {', '.join(_allowed_keys(cls, error_loc))})"
+    value = value_at(raw, path)
     # A custom validator can blame one key of a mapping by using that key as the error's type.
     if isinstance(value, dict) and kind in value:
         return (*path, kind), True, message
@@ -200,7 +199,7 @@ def _missing_message(cls: type[BaseModel], error_loc: tuple[Any, ...], subject: 
 
 def _missing_tag_problem(
     cls: type[BaseModel], error_loc: tuple[Any, ...], path: Loc, value: Any
-) -> tuple[Loc, bool, str]:
+) -> tuple[Loc, bool, str | UnknownName]:
     """Explain the error for a mapping that lacks the ``type`` key, which selects one of several models.
 
     ``value`` is that mapping. It is at ``path`` in the document, and at pydantic's ``error_loc`` in ``cls``.
@@ -212,11 +211,11 @@ def _missing_tag_problem(
     if isinstance(value, dict):
         for key in value:
             if misspelt("type", [key], allowed_keys):
-                return (*path, key), True, _unknown_key(key, allowed_keys, "")
+                return (*path, key), True, UnknownName(f"unknown key '{key}'", key, allowed_keys)
     return path, False, f"'type' is missing: one of {kinds}"
 
 
-def _format_error(detail: Any) -> str:
+def _format_error(detail: Any) -> str | UnknownName:
     """Format a pydantic error with the actual and the expected value."""
     kind = detail["type"]
     value = detail.get("input")
@@ -238,11 +237,11 @@ def _format_error(detail: Any) -> str:
         choices = re.findall(r"'([^']+)'", expected)
         if len(choices) == 1 or expected.isdecimal():
             return f"{format_value(value)} is not allowed here: write {expected}"
-        hint = spelling_hint(value, choices) if isinstance(value, str) else ""
-        return f"{format_value(value)} is not one of {', '.join(choices) or expected}{hint}"
+        text = f"{format_value(value)} is not one of {', '.join(choices) or expected}"
+        return UnknownName(text, value, choices) if isinstance(value, str) else text
     if kind == "union_tag_invalid":
         tag, choices = context["tag"], re.findall(r"'([^']+)'", context["expected_tags"])
-        return f"{format_value(tag)} is not one of {', '.join(choices)}{spelling_hint(tag, choices)}"
+        return UnknownName(f"{format_value(tag)} is not one of {', '.join(choices)}", tag, choices)
     if kind in ("greater_than", "greater_than_equal", "less_than", "less_than_equal"):
         signs = {"greater_than": ">", "greater_than_equal": ">=", "less_than": "<", "less_than_equal": "<="}
         sign = signs[kind]
@@ -289,19 +288,15 @@ def _document_path(raw: Any, error_loc: tuple[Any, ...]) -> Loc:
     Union member names and the implicit fields of short forms are dropped.
     """
     current, path = raw, []
-    for part in error_loc:
+    for name in error_loc:
+        is_listed_side = isinstance(current, list) and name in _SIDE_NAMES
+        part = _SIDE_NAMES.index(name) if is_listed_side else name
         if (isinstance(current, dict) and part in current) or (
             isinstance(current, list) and isinstance(part, int) and part < len(current)
         ):
             path.append(part)
             current = current[part]
     return tuple(path)
-
-
-def _value_at(raw: Any, loc: Loc) -> Any:
-    for part in loc:
-        raw = raw[part]
-    return raw
 
 
 def models_in(annotation: Any) -> list[type[BaseModel]]:

@@ -9,7 +9,7 @@ from typing import Any
 
 from faults.fields import format_value
 from runner.scenario.document.parameters import ensure_list, format_scalar
-from runner.scenario.problems import Loc, Report, nearest_or_all
+from runner.scenario.problems import Loc, Report, unknown_name
 
 MAX_CHECKED_COMBINATIONS = 100
 
@@ -37,8 +37,8 @@ def read_sweep(
     values_by_name = {}
     for name, values in raw.items():
         if name not in parameters:
-            hint = nearest_or_all(name, parameters) if parameters else ": the scenario has none"
-            report.add(("sweep", name), f"there is no parameter '{name}'{hint}", key=True)
+            text, remedy = f"there is no parameter '{name}'", "" if parameters else ": the scenario has none"
+            report.add(("sweep", name), unknown_name(text, name, parameters, if_none=remedy), key=True)
         elif not ensure_list(values):
             report.add(("sweep", name), f"'{name}' has no values to sweep: write a list such as [10s, 30s]")
         else:

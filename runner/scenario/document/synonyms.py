@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
+from functools import lru_cache
 
 _TERMS = {
     "agree": ("no fork", "no forks", "one chain", "same head", "consensus", "converged", "in sync"),
@@ -39,21 +40,47 @@ _TERMS = {
 }
 SYNONYMS = {term: topic for topic, terms in _TERMS.items() for term in terms}
 _IN_CONTEXT = {
+    "about": ("description",),
+    "activity": ("action", "probe", "provider"),
+    "address": ("ip",),
+    "at": ("time", "start at"),
+    "cometbft": ("tendermint", "cosmos"),
     "count": ("replicas", "size"),
     "delay": ("latency", "lag"),
+    "docker": ("compose", "docker compose"),
+    "driver": ("type", "backend"),
+    "env": ("environment",),
+    "every": ("interval", "period"),
     "expect": ("assert", "checks"),
+    "find": ("selector",),
     "for": ("duration",),
+    "from": ("source", "src"),
+    "http": ("url", "endpoint"),
     "kill": ("stop", "down"),
+    "kubernetes": ("k8s",),
     "link": ("delay", "drop", "lag", "slow"),
     "loss": ("packet loss", "drop"),
+    "memory": ("mem", "ram"),
     "of": ("target", "node"),
     "offset": ("skew", "shift"),
+    "parameters": ("vars", "variables"),
     "pause": ("freeze", "sleep"),
-    "pick": ("count", "number"),
-    "rate": ("bandwidth",),
-    "run": ("command", "cmd", "exec"),
-    "timeline": ("faults", "steps"),
+    "pick": ("count", "number", "random"),
+    "rate": ("bandwidth", "tps", "rps"),
+    "ready": ("healthcheck", "readiness"),
+    "run": ("command", "cmd", "exec", "binary"),
+    "scenarios": ("tests", "experiments"),
+    "seatrial": ("version",),
+    "send": ("use", "preset"),
+    "sides": ("groups",),
+    "that": ("check", "condition", "assert"),
+    "timeline": ("faults", "steps", "events", "schedule"),
+    "times": ("count",),
+    "to": ("destination", "dst"),
+    "up": ("all up",),
+    "use": ("preset",),
     "within": ("timeout", "deadline"),
+    "workload": ("load", "traffic"),
 }
 """Terms that mean a name only in the places where that name is valid."""
 
@@ -65,9 +92,14 @@ def topic_for(term: str) -> str | None:
 
 def synonym_among(term: str, names: Collection[str]) -> str:
     """Return the one of ``names`` that a term means, or ""."""
+    return next((name for name in meanings_of(term) if name in names), "")
+
+
+@lru_cache(maxsize=256)
+def meanings_of(term: str) -> tuple[str, ...]:
+    """Return the names that a term can mean, in any part of a file."""
     stem = _stem(term)
-    entries = (*_IN_CONTEXT.items(), *_TERMS.items())
-    return next((name for name, terms in entries if name in names and stem in map(_stem, terms)), "")
+    return tuple(name for name, terms in (*_IN_CONTEXT.items(), *_TERMS.items()) if stem in map(_stem, terms))
 
 
 def _stem(term: str) -> str:

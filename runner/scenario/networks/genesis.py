@@ -10,7 +10,7 @@ from faults.fields import format_value
 from runner.observers.values import InvalidValue, parse_timestamp
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Network, Setup
-from runner.scenario.problems import Loc, spelling_hint
+from runner.scenario.problems import Loc, UnknownName
 
 START = "start"
 FORMS = (
@@ -39,8 +39,8 @@ def read_genesis(
     text = str(raw)
     names = [START, *(f"${step.save}" for step in setup if step.save), *sorted(facts or ())]
     if facts is not None and text not in names and unix_time(text) is None:
-        hint = spelling_hint(text, names)
-        context.report.add(loc, f"{format_value(raw)} is not a valid genesis: write {FORMS}{hint}")
+        message = f"{format_value(raw)} is not a valid genesis: write {FORMS}"
+        context.report.add(loc, UnknownName(message, text, names))
     return text
 
 

@@ -27,7 +27,7 @@ from runner.scenario.networks.attach_fields import FindFields, check_attach_grou
 from runner.scenario.networks.hosts import assign_hosts, describe_shortage, resolve_path
 from runner.scenario.networks.versions import check_versions, initial_version
 from runner.scenario.observers.observe import ObserveField, read_observe
-from runner.scenario.problems import Loc, misspelt, nearest_or_all
+from runner.scenario.problems import Loc, misspelt, unknown_name
 
 _VERBATIM_KEYS = ("run", "env", "files", "lists", "version", "bugs_path", "addresses", "data", "log")
 
@@ -140,6 +140,9 @@ def read_groups(
             loc,
             f"{format_value(raw)} is not a node group: write {{count: 9, use: devnet}} or a list of groups",
         )
+        return (), False
+    if isinstance(raw, list) and len(raw) > 1 and all(isinstance(one, str) for one in raw):
+        context.report.add(loc, f"'nodes' lists groups, not names: write {{count: {len(raw)}, use: devnet}}")
         return (), False
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'nodes' is empty: define at least one group")
@@ -376,7 +379,7 @@ def _check_bug_names(bugs: Sequence[str], raw: Any, loc: Loc, context: Context) 
         if bug not in known_bugs:
             bug_loc = (*loc, "bugs", index) if isinstance(raw, list) else (*loc, "bugs")
             context.report.add(
-                bug_loc, f"the built-in network has no bug '{bug}'" + nearest_or_all(bug, known_bugs)
+                bug_loc, unknown_name(f"the built-in network has no bug '{bug}'", bug, known_bugs)
             )
 
 

@@ -13,7 +13,7 @@ from runner.networks.inventory.host import ALL, Host, InventoryError, hosts_by_s
 from runner.redaction import register
 from runner.scenario.document.parameters import ensure_list
 from runner.scenario.document.parse_context import Context
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, unknown_name
 
 if TYPE_CHECKING:
     from runner.networks.inventory.allowlist import Machine
@@ -109,7 +109,9 @@ def _discover_hosts(source: str, settings: Mapping[str, Any], loc: Loc, context:
 
     source_settings, source_loc = settings[source], (*loc, source)
     try:
-        origin, machines = _read_machines(source, source_settings, source_loc, context)
+        origin, machines = context.lookups.once(
+            repr(source_settings), lambda: _read_machines(source, source_settings, source_loc, context)
+        )
     except OSError as error:
         context.report.add(source_loc, f"'{source_settings['path']}' cannot be read: {error.strerror}")
         return ()
@@ -190,7 +192,7 @@ def _read_ansible_inventory(path: str, loc: Loc, context: Context) -> Sequence[H
     # Variable folders lie beside the inventory's own name, even if that is a symbolic link.
     source = resolve_path(os.path.dirname(path), loc, context) / os.path.basename(path)
     try:
-        loaded = ansible_source.load(source)
+        loaded = context.lookups.once(str(source), lambda: ansible_source.load(source))
         hosts, context.unusable_hosts = loaded.hosts, loaded.unusable
         context.report.notes += loaded.notices
     except OSError as error:
@@ -244,7 +246,7 @@ def _select_hosts(
         # An inventory without hosts has been reported already.
         if selector not in inventory and inventory.get(ALL):
             text = f"'{selector}' is not a host or group in the inventory"
-            context.report.add(loc, text + nearest_or_all(selector, list(inventory)))
+            context.report.add(loc, unknown_name(text, selector, inventory))
         selected += [host for host in inventory.get(selector, ()) if host not in selected]
     return selected
 

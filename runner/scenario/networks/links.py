@@ -15,7 +15,7 @@ from runner.networks.regions import region_sets
 from runner.scenario.document.parameters import ensure_list
 from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import validate_model
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, unknown_name
 
 _RUNTIME_FIELDS = ("where", "pick", "by")
 """Target fields that depend on run-time facts or on the seed."""
@@ -78,8 +78,7 @@ def _check_region_set(name: str, loc: Loc, earlier_links: Sequence[Links], conte
     """Return whether the region set exists and is the network's first; otherwise report why not."""
     known_sets = region_sets()
     if name not in known_sets:
-        hint = nearest_or_all(name, known_sets)
-        context.report.add((*loc, "use"), f"there is no region set '{name}'{hint}")
+        context.report.add((*loc, "use"), unknown_name(f"there is no region set '{name}'", name, known_sets))
         return False
     if any(item.use for item in earlier_links):
         context.report.add(

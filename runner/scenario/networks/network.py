@@ -37,7 +37,12 @@ from runner.scenario.networks.topology import read_topology
 from runner.scenario.observers.fact_types import types_of
 from runner.scenario.observers.layers import unit_conflicts
 from runner.scenario.observers.observe import DEVNET, facts_of, protocols_of, read_observe
-from runner.scenario.problems import Loc, closest_name, misspelt, nearest_or_all, spelling_hint
+from runner.scenario.problems import (
+    Loc,
+    UnknownName,
+    misspelt,
+    unknown_name,
+)
 from runner.scenario.timeline.request_steps import read_operations
 
 NETWORK_KEYS = (
@@ -113,7 +118,12 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             return discovery.read_discovered(raw_group, group_loc, group_model, raw, context)
         return read_group(raw_group, group_loc, driver, context)
 
-    groups, all_members_known = read_groups(raw.get("nodes"), (*loc, "nodes"), read_one_group, context)
+    groups, all_members_known = read_groups(
+        raw.get("nodes") if driver else None, (*loc, "nodes"), read_one_group, context
+    )
+    if "nodes" in raw and not groups:  # every other section refers to the nodes
+        _check_keys(raw, loc, driver or "", context)
+        return ParsedNetwork(None)
     groups = read_participants(raw, loc, groups, context)
 
     # Read the other sections. Each reader reports its own problems, so that the user sees all at once.
@@ -168,11 +178,17 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     return ParsedNetwork(
         network,
         groups=groups,
-        complete=complete,
-        units=units,
-        facts=facts if driver in DRIVERS else None,
+        complete=complete and not _has_invalid(("zones",), loc, context),
+        units=None if _has_invalid(("use", "units"), loc, context) else units,
+        facts=facts if groups and not _has_invalid(("use",), loc, context) else None,
         quorum=quorum,
         links=links,
+    )
+
+
+def _has_invalid(keys: tuple[str, ...], loc: Loc, context: Context) -> bool:
+    return any(
+        key in path for path in context.report.document_paths if path[: len(loc)] == loc for key in keys
     )
 
 
@@ -213,10 +229,7 @@ def _check_whole_network(
 
 
 def _read_driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
-    """Return the driver's name; report a missing or unknown one and return None.
-
-    A misspelling of ``local`` is reported too, but returns ``local`` so that the other checks can run.
-    """
+    """Return the driver's name; report a missing or unknown one and return None."""
     driver = raw.get("driver")
     if driver is None:
         if "driver" not in raw and not misspelt("driver", raw, NETWORK_KEYS):
@@ -227,10 +240,11 @@ def _read_driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | No
         context.report.add(
             (*loc, "driver"),
             context.plugins.problem(DRIVERS, str(driver))
-            or f"'{driver}' is not a known driver ({', '.join(known_drivers)})"
-            f"{spelling_hint(str(driver), known_drivers)}",
+            or UnknownName(
+                f"'{driver}' is not a known driver ({', '.join(known_drivers)})", str(driver), known_drivers
+            ),
         )
-        return "local" if closest_name(str(driver), known_drivers) == "local" else None
+        return None
     context.plugins.add(DRIVERS.plugin(str(driver)))
     return str(driver)
 
@@ -245,10 +259,9 @@ def _check_keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context)
             continue
         owners = driver_settings.drivers_with_key(key)
         if not owners:
-            hint = context.report.misplaced((*loc, key)) or nearest_or_all(
-                key, known_keys, limit=len(known_keys)
+            context.report.add(
+                (*loc, key), context.report.unknown_key((*loc, key), known_keys, "the network"), key=True
             )
-            context.report.add((*loc, key), f"unknown key '{key}' in the network{hint}", key=True)
         elif driver in DRIVERS:  # an unknown driver has been reported already
             message = f"'{key}' belongs to driver {' and '.join(owners)}, not to {driver}"
             context.report.add((*loc, key), message, key=True)
@@ -303,8 +316,8 @@ def _resolve_units(
         }
         if not resolvable:
             for name, duration in unresolved.items():
-                hint = spelling_hint(duration.unit, [*units, *unresolved])
-                context.report.add((*loc, name), f"'{duration}': there is no unit '{duration.unit}'{hint}")
+                text = f"'{duration}': there is no unit '{duration.unit}'"
+                context.report.add((*loc, name), UnknownName(text, duration.unit, [*units, *unresolved]))
             break
         for name, duration in resolvable.items():
             units[name] = duration.seconds(units)
@@ -385,7 +398,7 @@ def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Cont
         # An invalid group's ports are unknown, so names are checked only if all groups are valid.
         if isinstance(port, str) and port not in declared and all(group.validated for group in groups):
             context.report.add(
-                (*loc, "ports", index), f"no group declares a port '{port}'{nearest_or_all(port, declared)}"
+                (*loc, "ports", index), unknown_name(f"no group declares a port '{port}'", port, declared)
             )
     return udp
 

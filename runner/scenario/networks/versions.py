@@ -12,7 +12,7 @@ from faults.upgrade import Upgrade
 from runner.networks.description import Version
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import All, Group, Named, Not, That
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, UnknownName, available
 from runner.scenario.timeline.steps import ParsedStep
 
 DEFAULT_VERSION = "v1"
@@ -69,8 +69,9 @@ def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], 
         elif fault.to in known_versions:
             continue
         else:
-            hint = nearest_or_all(fault.to, known_versions)
-        context.report.add((*parsed.loc, parsed.kind, "to"), f"there is no version '{fault.to}'{hint}")
+            hint = available(list(known_versions))
+        unknown = UnknownName(f"there is no version '{fault.to}'", fault.to, list(known_versions), hint)
+        context.report.add((*parsed.loc, parsed.kind, "to"), unknown)
 
 
 def _check_planned_halt(parsed: ParsedStep, context: Context) -> None:

@@ -33,7 +33,7 @@ from runner.scenario.files.preset_files import TEST_LEVELS as TEST_LEVELS
 from runner.scenario.model import ForeignProgram, Group, Network, Observe
 from runner.scenario.observers import observe_fields
 from runner.scenario.observers.observe_fields import QUERY_KINDS, ObserveFields, check, check_headers
-from runner.scenario.problems import Loc, misspelt, spelling_hint
+from runner.scenario.problems import Loc, UnknownName, misspelt
 
 if TYPE_CHECKING:
     from runner.scenario.workloads.workload_fields import RequestFields
@@ -174,7 +174,7 @@ def _check_fact_parameters(
                 text = (
                     f"'$fact.{name}' is not a fact of an earlier item in 'observe': add a query for it above"
                 )
-                context.report.add(loc, text + spelling_hint(name, earlier_facts))
+                context.report.add(loc, UnknownName(text, name, earlier_facts))
 
 
 def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:
@@ -342,9 +342,7 @@ def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...]
         external = read_external(use, loc, context, parse_preset)
         return external.queries if external else None
     known_presets = sorted([*_builtin_observers(), *presets(), *INSTALLED])
-    message = (
-        f"'{use}' is not a known observer ({', '.join(known_presets)}){spelling_hint(use, known_presets)}"
-    )
+    message = UnknownName(f"'{use}' is not a known observer ({', '.join(known_presets)})", use, known_presets)
     context.report.add(loc, INSTALLED.problem(use) or message)
     return None
 

@@ -14,7 +14,7 @@ from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.model import ForeignProgram, Observe, Scenario
 from runner.scenario.observers.observe import request_of
 from runner.scenario.observers.observe_fields import QUERY_KINDS, ObserveFields, check
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, unknown_name
 
 
 def read_operations(raw: Any, loc: Loc, context: Context) -> dict[str, Request]:
@@ -96,8 +96,8 @@ def check_request(request: Request, loc: Loc, context: Context) -> None:
 def _declared_operation(name: str, loc: Loc, context: Context) -> Request | None:
     """Return the network's operation of this name, and report a name that is not declared."""
     if name not in context.operations:
-        hint = nearest_or_all(name, sorted(context.operations)) or ": declare it in 'network.operations'"
-        context.report.add(loc, f"the network has no operation '{name}'{hint}")
+        text, remedy = f"the network has no operation '{name}'", ": declare it in 'network.operations'"
+        context.report.add(loc, unknown_name(text, name, sorted(context.operations), if_none=remedy))
     return context.operations.get(name)
 
 

@@ -17,13 +17,26 @@ from runner.scenario.document.pydantic_errors import keys_of, validate_model
 from runner.scenario.document.synonyms import synonym_among
 from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
-from runner.scenario.problems import Loc, misspelt, nearest_or_all
+from runner.scenario.problems import Loc, UnknownName, available, misspelt
 from runner.scenario.timeline.request_steps import read_request
 
 STEP_KEYS = frozenset(keys_of(StepFields))
 FIRST_STEP_AT = Moment("steady", plus=Duration(1))
 TIMELINE_ONLY = frozenset({"request", "twins"})
 """Steps that are prepared before the network starts, so they cannot be injected later."""
+_NOT_STEPS = {
+    **dict.fromkeys(
+        ("wait", "sleep"),
+        "remove it; to delay the next fault, give that step a start time, as in 'at: 30s'",
+    ),
+    **dict.fromkeys(
+        ("expect", "assert", "check", "verify"),
+        "write it at the top level, as in 'expect: [{after: faults, within: 30s, that: {progress: height}}]'",
+    ),
+    "steps": "list each step directly in 'timeline'; to repeat a step, give it "
+    "'repeat: {times: 3, every: 1m}'",
+    "parallel": "list each step directly in 'timeline', with the same start time, as in 'at: 5s'",
+}
 
 
 @dataclass(frozen=True)
@@ -51,6 +64,8 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     if not isinstance(raw, dict):
         context.report.add(loc, "a step must be a mapping, such as {at: 10s, for: 20s, partition: halves}")
         return None
+    if not faults_in(raw, context) and _report_other_syntax(raw, loc, context):
+        return ParsedStep(index, loc, name, "", raw, step=None)
     kind = _read_fault_kind(raw, loc, context)
     context.step = index  # the references that are collected from here on belong to this step
     fields = validate_model(StepFields, _parse_conditions(raw, loc, context), loc, context.report)
@@ -75,10 +90,6 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     # Both parts are already validated, so build the step without validating them again.
     step = Step.model_construct(**step_fields, named=fields.name is not None, line=line)
     return ParsedStep(index, loc, name, kind, raw, step, parsed.momentary)
-
-
-_ACTIVITY = ("action", "probe", "provider")
-"""Chaos Toolkit terms that users may write instead of ``activity``."""
 
 
 def _read_fault(
@@ -140,10 +151,7 @@ def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
         )
     unknown_keys = [name for name in raw if name not in STEP_KEYS and name not in fault_keys]
     for key in unknown_keys:
-        if fault_keys:
-            message = _unknown_field_message(key, fault_keys[0], context)
-        else:
-            message = _unknown_fault_message(key, context)
+        message = _unknown_field(key, fault_keys[0], context) if fault_keys else _unknown_fault(key, context)
         context.report.add((*loc, key), message, key=True)
     if not fault_keys and not unknown_keys:
         context.report.add(loc, f"a step needs one fault: {', '.join(context.faults)}")
@@ -152,30 +160,42 @@ def _read_fault_kind(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
     return fault_keys[0] if fault_keys else ""
 
 
-def _unknown_field_message(key: str, kind: str, context: Context) -> str:
-    """Describe an unknown key beside the fault ``kind``: a misplaced fault field or a misspelt step field."""
-    if _is_field(kind, key, context):
-        hint = f": a field of '{kind}' goes inside it"
-    else:
-        hint = nearest_or_all(key, sorted(STEP_KEYS))
-    return f"unknown key '{key}' in a step{hint}"
+def _unknown_field(key: str, kind: str, context: Context) -> str | UnknownName:
+    message, fields = f"unknown key '{key}' in a step", keys_of(context.faults[kind])
+    if key in _NOT_STEPS:
+        return f"{message}: {_NOT_STEPS[key]}"
+    hint = available(sorted(STEP_KEYS))
+    if field := key if key in fields else synonym_among(key, fields):
+        hint = f": a field of '{kind}' goes inside it, as in {kind}: {{{field}: …}}"
+    return UnknownName(message, key, sorted(STEP_KEYS), hint)
 
 
-def _unknown_fault_message(key: str, context: Context) -> str:
-    """Describe an unknown key in a step without a fault: a misspelling, or a fault of an unusable plug-in."""
-    names = sorted({*context.faults, *STEP_KEYS})
+def _unknown_fault(key: str, context: Context) -> str | UnknownName:
     if plugin_problem := context.plugins.problem(catalogue(), key):
         return plugin_problem
-    hint = "; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)
-    owner = next((kind for kind in ("kill", "link", *context.faults) if _is_field(kind, key, context)), "")
-    if owner and key not in (*_ACTIVITY, *Targets.model_fields) and not synonym_among(key, names):
-        hint = f"; did you mean '{owner}', with the field '{key}'?"
-    return f"'{key}' is not a known fault or step field{hint}"
+    owners = [kind for kind in catalogue().builtin if key in keys_of(context.faults[kind])]
+    hint = f" (faults: {', '.join(context.faults)})"
+    if len(owners) == 1:
+        hint = f": it is a field of '{owners[0]}'; see 'seatrial explain {owners[0]}'"
+    known = sorted({*context.faults, *STEP_KEYS})
+    return UnknownName(f"'{key}' is not a known fault or step field", key, known, hint)
 
 
-def _is_field(kind: str, key: str, context: Context) -> bool:
-    """Return whether ``key`` is a field of the fault called ``kind``."""
-    return kind in context.faults and key in keys_of(context.faults[kind])
+def _report_other_syntax(raw: Mapping[str, Any], loc: Loc, context: Context) -> bool:
+    """Report an item without a fault that other tools would accept as a step; return whether it is one."""
+    for key, value in raw.items():
+        if key in _NOT_STEPS and not (key == "sleep" and "for" in raw):
+            text = f"'{key}' is not a step: {_NOT_STEPS[key]}"
+        elif key in ("heal", "recover", "restore") and raw.keys() <= {key, "at", "name"}:
+            text = f"'{key}' is not a step: remove this item; a fault heals when its 'for' has elapsed"
+        elif key in ("fault", "type", "kind", "action") and isinstance(value, str):
+            example = "partition: halves" if value == "partition" else "kill: n1"
+            text = f"a step has no '{key}': the fault's name is the key, as in {{for: 10s, {example}}}"
+        else:
+            continue
+        context.report.add((*loc, key), text, key=True)
+        return True
+    return False
 
 
 def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dict[str, Any]:

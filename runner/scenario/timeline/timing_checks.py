@@ -304,7 +304,7 @@ def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: C
                 phase_loc,
                 "every fault lasts to the end of the run ('for: rest'): 'after' can never be checked",
             )
-        if parsed is None or parsed.step is None:
+        if parsed is None or parsed.step is None or context.report.found_within((*parsed.loc, "roll")):
             continue
         if problem := _phase_problem(expectation.phase, parsed, parsed.step):
             context.report.add(phase_loc, problem)

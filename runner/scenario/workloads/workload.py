@@ -22,7 +22,7 @@ from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.files.preset_files import INSTALLED, PresetFile, is_external, read_external
 from runner.scenario.observers.observe import apply_overrides, request_of
 from runner.scenario.observers.observe_fields import check_headers
-from runner.scenario.problems import Loc, spelling_hint
+from runner.scenario.problems import Loc, UnknownName
 from runner.scenario.workloads.workload_fields import (
     CasFields,
     LookupFields,
@@ -292,8 +292,8 @@ def _find_preset(use: str, loc: Loc, context: Context) -> WorkloadPreset | None:
     if is_external(use, context):
         return read_external(use, loc, context, _parse_preset)
     known_presets = [*presets(), *INSTALLED]
-    message = (
-        f"'{use}' is not a workload preset ({', '.join(known_presets)}){spelling_hint(use, known_presets)}"
+    message = UnknownName(
+        f"'{use}' is not a workload preset ({', '.join(known_presets)})", use, known_presets
     )
     context.report.add(loc, INSTALLED.problem(use) or message)
     return None

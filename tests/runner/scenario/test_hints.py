@@ -15,27 +15,6 @@ def problems(text):
 
 
 @pytest.mark.parametrize(
-    ("text", "meant"),
-    [
-        ("timeline: [{for: 3s, packet_loss: 1%}]", "link"),
-        ("timeline: [{for: 3s, packetLoss: 1%}]", "link"),
-        ("timeline: [{for: 3s, latency: 1s}]", "link"),
-        ("timeline: [{for: 3s, jitter: 1s}]", "link"),
-        ("timeline: [{for: 3s, crash: n1}]", "kill"),
-        ("timeline: [{for: 3s, freeze: n1}]", "pause"),
-        ("timeline: [{for: 3s, cpu: 5%}]", "starve"),
-        ("timeline: [{duration: 3s, kill: n1}]", "for"),
-        ("timeline: [{for: 3s, link: {latency: 1s}}]", "delay"),
-        ("expect: [{always: no_forks}]", "agree"),
-        ("expect: [{always: {no_rollbacks: height}}]", "never_back"),
-    ],
-)
-def test_an_everyday_term_leads_to_its_name(text, meant):
-    (problem,) = problems(text)
-    assert f"did you mean '{meant}'" in problem.message
-
-
-@pytest.mark.parametrize(
     ("text", "line"),
     [
         ("timeline:\n  - at: 2s\n     for: 5s\n    kill: n1", 5),

@@ -265,7 +265,7 @@ def test_set_option_can_append_a_list_item():
         ),
         ("timeline.0.for", "--set timeline.0.for: write PATH=VALUE, such as network.nodes.count=20"),
         ("seed=", "--set seed: 'seed' has no value"),
-        ("limits.tim=3s", "--set limits.tim: unknown key 'tim'; did you mean 'time'?"),
+        ("limits.tim=3m", "--set limits.tim: unknown key 'tim'; did you mean 'time'?"),
         ("timeline.0.kill.of=[n1, n9]", "--set timeline.0.kill.of: there is no node, group or step 'n9'"),
     ],
 )

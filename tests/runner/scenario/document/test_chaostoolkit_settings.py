@@ -71,7 +71,7 @@ RUN = "provider: {type: process, path: x}"
 STEPS = {
     "for": (f"{{at: 1s, «for: 5s, activity: {{{RUN}}}}}", "reaches its 'timeout'"),
     "roll": (f"{{at: 1s, «roll: 5s, activity: {{{RUN}}}}}", "has no targets"),
-    "time-out beside it": (f"{{at: 1s, activity: {{{RUN}}}, «timeout: 5}}", "goes inside it"),
+    "time-out beside it": (f"{{at: 1s, activity: {{{RUN}}}, «timeout: 5}}", "belongs under 'activity'"),
     "whom it hit": (
         f"{{at: 1s, activity: {{{RUN}}}, name: drain}}\n{{at: 9s, for: 5s, kill: «drain}}",
         "step 'drain' has no targets",

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+from unittest.mock import Mock
 
 import pytest
 
+from runner.networks.inventory import ansible_source
 from runner.scenario import load
 
 REST = """
@@ -182,3 +184,12 @@ def test_resolved_scenario_reloads_after_its_ssh_config_is_deleted(tmp_path):
     config.unlink()
     assert load(first.scenario.resolved).scenario
     assert "'config' is not a file" in str(load(scenario).problems)
+
+
+@pytest.mark.parametrize("exists", [True, False])
+def test_trying_corrections_does_not_repeat_the_inventory_lookup(tmp_path, monkeypatch, exists):
+    if exists:
+        (tmp_path / "hosts.ini").write_text("east\n")
+    monkeypatch.setattr(ansible_source, "load", lookup := Mock(wraps=ansible_source.load))
+    assert problems(network("{count: 1, run: [node], hots: east}", "hosts.ini"), tmp_path)
+    assert lookup.call_count == 1

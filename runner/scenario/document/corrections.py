@@ -1,0 +1,218 @@
+"""The rule that one mistake gives one error, and that a suggested replacement works.
+
+Each possible correction is applied to a copy of the document, which is then validated again. A correction is
+suggested only if validation accepts it. The errors that disappear with it were consequences, and are dropped.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field, replace
+from itertools import product
+from typing import Any
+
+from faults.fields import format_value
+from runner.scenario.document.edits import Edit
+from runner.scenario.document.nesting import belongs_in
+from runner.scenario.document.synonyms import meanings_of
+from runner.scenario.document.yaml_parser import Document
+from runner.scenario.problems import (
+    Cause,
+    Loc,
+    Problem,
+    Report,
+    UnknownName,
+    closest_name,
+    is_obvious,
+    value_at,
+)
+
+MAX_CHECKS = 60
+MAX_CHECKED_VALUES = 30_000
+_CONTROL_KEY = "zzzz"
+
+Rewrites = Callable[[Any, Cause], Iterable[Edit]]
+
+
+def root_causes(
+    document: Document,
+    report: Report,
+    check: Callable[[Document], Report],
+    rewrites: Rewrites = lambda data, cause: (),
+) -> list[Problem]:
+    """Return one problem for each mistake in ``report``, which is the result of ``check(document)``.
+
+    ``rewrites`` offers corrections other than renaming and moving. Once the budget of checks is spent, the
+    remaining problems keep their messages.
+    """
+    budget = min(MAX_CHECKS, MAX_CHECKED_VALUES // max(1, len(document.values)))
+    return _Corrector(document, report, check, rewrites, budget).problems()
+
+
+@dataclass
+class _Corrector:
+    document: Document
+    report: Report
+    check: Callable[[Document], Report]
+    rewrites: Rewrites
+    budget: int
+    _explained: set[Problem] = field(default_factory=set)
+    """Problems that a correction uncovered, and that its message includes."""
+
+    def problems(self) -> list[Problem]:
+        corrected: list[Problem] = []
+        tried: dict[Problem, str] = {}
+        while self.budget > 0 and (pending := self.report.causes.keys() - tried.keys() - self._explained):
+            problem = min(pending, key=self._priority)
+            before = self.report
+            tried[problem] = self._correct(problem, before.causes[problem])
+            if self.report is not before:
+                corrected.append(replace(problem, message=tried[problem]))
+        messages = {
+            one: tried.get(one, one.message) for one in self.report.found if one not in self._explained
+        }
+        self._join_missing_and_unknown(messages)
+        errors = corrected + [
+            replace(one, message=text) for one, text in messages.items() if one not in self.report.unused
+        ]
+        # An invalid section may hide the use of a parameter or definition.
+        return errors or list(messages)
+
+    def _priority(self, problem: Problem) -> tuple[bool, bool, int, int, str]:
+        """Put unknown keys first, and then the network, because other errors follow from those."""
+        cause = self.report.causes[problem]
+        is_unknown_key = cause.is_key and cause.unknown
+        return not is_unknown_key, cause.loc[:1] != ("network",), problem.line, problem.column, str(problem)
+
+    def _correct(self, problem: Problem, cause: Cause) -> str:
+        """Adopt the first correction that validation accepts, if any, and return the problem's message."""
+        message = self._without_hint(problem, cause)
+        edits = list(self.rewrites(self.document.data, cause))
+        if edits and (hint := self._adopt_move(problem, cause, into_invalid=True)):
+            return message + hint
+        for edit in edits:
+            if self._adopt(edit, problem):
+                return message + edit.hint
+        return self._correct_name(problem, cause, cause.unknown) if cause.unknown else problem.message
+
+    def _correct_name(self, problem: Problem, cause: Cause, unknown: UnknownName) -> str:
+        name = closest_name(unknown.word, [one for one in unknown.known if one != unknown.word])
+        renaming = self._renaming(cause, unknown, name) if name else None
+        is_certain, note = is_obvious(unknown.word, name), self.report.note(cause.loc)
+        if name and not renaming and not (cause.is_key and problem.line):  # from a parameter or an option
+            return problem.message
+        if renaming and is_certain and self._adopt(renaming, problem, is_certain=True):
+            return unknown.message + renaming.hint + note
+        if hint := self._adopt_move(problem, cause):
+            return unknown.message + hint
+        if renaming and not is_certain and self._adopt(renaming, problem):
+            return unknown.message + renaming.hint + note
+        if renaming and is_certain and (objection := self._adopt_in_part(renaming, problem)):
+            return f"{unknown.message}; the closest name is '{name}', but then {objection}"
+        return unknown.message + unknown.otherwise + note
+
+    def _without_hint(self, problem: Problem, cause: Cause) -> str:
+        if cause.unknown:
+            return cause.unknown.message
+        value = value_at(self.document.data, cause.loc)
+        if cause.is_key or isinstance(value, dict) or cause.loc[:1] == ("expect",):
+            return problem.message
+        return f"{format_value(value)} is not valid here"
+
+    def _adopt_move(self, problem: Problem, cause: Cause, *, into_invalid: bool = False) -> str:
+        """Move an unknown key, with ``into_invalid`` only into an invalid sibling; return the hint."""
+        source = cause.loc[:-1]
+        for move in self._moves(cause.loc) if cause.is_key and cause.unknown else ():
+            if into_invalid and not (
+                len(move.parent) > len(source) and self.report.found_within(move.parent)
+            ):
+                continue
+            if self._adopt(move, problem, control=replace(move, entries={_CONTROL_KEY: move.value})):
+                if not value_at(self.document.data, source):
+                    self._explained.update(one for one, at in self.report.causes.items() if at.loc == source)
+                return move.hint
+        return ""
+
+    def _adopt_in_part(self, renaming: Edit, problem: Problem) -> str:
+        """Apply a renaming that needs a further change, and return the message that asks for that change."""
+        if self.budget <= 0:
+            return ""
+        report = self._check(document := renaming.applied_to(self.document))
+        objections = self._objections(renaming, problem, report, is_certain=True)
+        if not objections:
+            return ""
+        self.document, self.report = document, report
+        self._explained.update(objections)
+        return self._correct(objections[0], report.causes[objections[0]])
+
+    def _renaming(self, cause: Cause, unknown: UnknownName, name: str) -> Edit | None:
+        loc, hint = cause.loc, f"; did you mean '{name}'?"
+        value, parent = value_at(self.document.data, loc), value_at(self.document.data, loc[:-1])
+        if cause.is_key:
+            is_free = isinstance(parent, dict) and loc[-1] in parent and name not in parent
+            return Edit(loc, loc[:-1], {name: value}, hint) if is_free else None
+        word = re.compile(rf"(?<!\w){re.escape(unknown.word)}(?!\w)")
+        if not (isinstance(value, str) and word.search(value)):
+            return None
+        return Edit(loc, loc[:-1], {loc[-1]: word.sub(lambda _: name, value)}, hint)
+
+    def _moves(self, loc: Loc) -> Iterator[Edit]:
+        """Yield the moves of an entry into each of its siblings, and into the enclosing mapping."""
+        data = self.document.data
+        parent = value_at(data, loc[:-1])
+        if not isinstance(parent, dict) or loc[-1] not in parent:
+            return
+        targets = [(*loc[:-1], key) for key in parent if key != loc[-1]]
+        if len(loc) > 1:
+            targets.append(loc[:-3] if isinstance(loc[-2], int) else loc[:-2])
+        for name, target in product((str(loc[-1]), *meanings_of(str(loc[-1]))), targets):
+            if isinstance(mapping := value_at(data, target), dict) and name not in mapping:
+                hint = belongs_in(target, renamed="" if name == loc[-1] else name)
+                yield Edit(loc, target, {name: parent[loc[-1]]}, hint)
+
+    def _adopt(
+        self, edit: Edit, problem: Problem, *, is_certain: bool = False, control: Edit | None = None
+    ) -> bool:
+        """Apply an edit if validation accepts it, but rejects the ``control``: 'env' takes any key."""
+        if self.budget <= 0:
+            return False
+        report = self._check(document := edit.applied_to(self.document))
+        if self._objections(edit, problem, report, is_certain=is_certain):
+            return False
+        if control and len(self._check(control.applied_to(self.document)).found) <= len(report.found):
+            return False
+        self.document, self.report = document, report
+        return True
+
+    def _check(self, document: Document) -> Report:
+        self.budget -= 1
+        return self.check(document)
+
+    def _objections(self, edit: Edit, problem: Problem, after: Report, *, is_certain: bool) -> list[Problem]:
+        """Return the problems that count against an edit.
+
+        A certain correction may uncover other mistakes, such as those in a section whose name was misspelt.
+        """
+        edited = {(*edit.parent, key) for key in edit.entries}
+        known = {(one.file, one.line, one.column) for one in self.report.found if one != problem}
+        return [
+            one
+            for one, cause in after.causes.items()
+            if (cause.loc if is_certain else cause.loc[: len(edit.parent) + 1]) in edited
+            or (
+                (one.file, one.line, one.column) not in known
+                and one not in after.unused
+                and (not is_certain or cause.loc == edit.parent)
+            )
+        ]
+
+    def _join_missing_and_unknown(self, messages: dict[Problem, str]) -> None:
+        """Report what a mapping lacks together with its first unknown key, which was meant to supply it."""
+        causes = {one: cause for one, cause in self.report.causes.items() if one in messages}
+        unknown_keys = {
+            cause.loc[:-1]: one for one, cause in reversed(causes.items()) if cause.is_key and cause.unknown
+        }
+        for one, cause in causes.items():
+            if cause.loc and not cause.unknown and (key := unknown_keys.get(cause.loc)):
+                messages[key] += f"; {messages.pop(one)}"
