@@ -28,6 +28,7 @@ from runner.networks.deploy.variables import is_isolated
 from runner.networks.drivers import driver_keys
 from runner.records.blind_spots import DEFECTS
 from runner.scenario.document import yaml_parser
+from runner.scenario.document.corrections import root_causes
 from runner.scenario.document.overrides import read_file
 from runner.scenario.document.parameters import format_scalar
 from runner.scenario.document.pydantic_errors import validate_model
@@ -71,18 +72,10 @@ def read_gate(
     if raw is None:
         return LoadedGate(None, problems)
     document = yaml_parser.read(raw, str(path))
-    report = Report(document.where, partial(typo_hint_at, document.data), document.problems)
-    if not isinstance(document.data, dict):
-        if not document.problems:
-            report.add(
-                (),
-                "a gate file must be a mapping with 'seatrial: 2', 'gate: NAME', 'scenarios: …', 'pass: …'",
-            )
-        return LoadedGate(None, report.found)
-    report_null_values(document.data, (), report)
-    fields = validate_model(GateFields, document.data, (), report, what="a gate")
+    fields, report = _read_fields(document)
     if fields is None or report.found:
-        return LoadedGate(None, sort_problems(report.found, str(path)))
+        problems = root_causes(document, report, lambda edited: _read_fields(edited)[1])
+        return LoadedGate(None, sort_problems(problems, str(path)))
 
     network_path = str(network.absolute()) if network else ""
     params = dict(params or {})
@@ -115,6 +108,17 @@ def read_gate(
         missing=_reset_problems(gate, report),
         notes=notes,
     )
+
+
+def _read_fields(document: yaml_parser.Document) -> tuple[GateFields | None, Report]:
+    report = Report(document.where, partial(typo_hint_at, document.data), list(document.problems))
+    if not isinstance(document.data, dict):
+        if not document.problems:
+            text = "a gate file must be a mapping with 'seatrial: 2', 'gate: NAME', 'scenarios: …', 'pass: …'"
+            report.add((), text)
+        return None, report
+    report_null_values(document.data, (), report)
+    return validate_model(GateFields, document.data, (), report, what="a gate"), report
 
 
 def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
@@ -192,6 +196,7 @@ class _Reader:
     left_out: dict[str, str] = field(default_factory=dict)
     base: Scenario | None = None
     """With ``candidate``, the network that the scenarios share."""
+    _invalid_networks: set[str] = field(default_factory=set)
 
     @property
     def names(self) -> list[str]:
@@ -262,6 +267,8 @@ class _Reader:
         """Return the valid series of a ``scenarios`` entry that are not left out."""
         raw = _raw_scenario(_absolute_path(self._folder, item.file))
         series = self._unloaded_series(item, raw, loc)
+        if _network_file(series, raw) in self._invalid_networks:
+            return []
         if self._fields.candidate:
             variants = self._on_candidate(series, raw, item, loc)
         else:
@@ -278,7 +285,9 @@ class _Reader:
         loaded = network_support.load_base(series, raw, self._survey)
         if not (content and (base := loaded.scenario)):
             problems = network_support.load_series(series, self._survey).problems or loaded.problems
-            self._report_scenario_problems(loaded.problems if content and series.network else problems, loc)
+            self._report_scenario_problems(
+                loaded.problems if content and series.network else problems, _network_file(series, raw), loc
+            )
             return []
         self.base = self.base or base
         if {self._fields.seatrial, base.format} != {2}:
@@ -363,7 +372,7 @@ class _Reader:
             if load(Path(file), params=given, network=network, file=file).scenario:
                 self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
                 return None
-        self._report_scenario_problems(loaded.problems, loc)
+        self._report_scenario_problems(loaded.problems, _network_file(series, raw), loc)
         if scenario is None:
             return None
         never = self._fields.rules.never
@@ -384,10 +393,14 @@ class _Reader:
         network = item.network or ("" if "network" in raw_scenario else self._fields.network)
         return self._network or (_absolute_path(self._folder, network) if network else "")
 
-    def _report_scenario_problems(self, problems: Sequence[Problem], entry_loc: Loc) -> None:
+    def _report_scenario_problems(self, problems: Sequence[Problem], network: str, entry_loc: Loc) -> None:
         """Report a scenario's problems at their own lines or, lacking one, at its entry in the gate file."""
+        options = [f"--param {name}" for name in self._params] + (["--network"] if self._network else [])
+        if network and (own := [one for one in problems if one.file in (network, "--network")]):
+            self._invalid_networks.add(network)
+            problems = own
         for load_problem in problems:
-            if load_problem.line:
+            if load_problem.line or load_problem.file in options:
                 self._report.found.append(load_problem)
             else:
                 self._report.add((*entry_loc, "file"), f"{load_problem.file}: {load_problem.message}")
@@ -416,7 +429,15 @@ def scenario_of(series: Series) -> Scenario | None:
 
 def network_file_of(file: str) -> str:
     """Return the network file that a scenario file names, or an empty string."""
-    name = _raw_scenario(file).get("network")
+    return _named_network(file, _raw_scenario(file))
+
+
+def _network_file(series: Series, raw: Mapping[str, Any]) -> str:
+    return series.network or _named_network(series.file, raw)
+
+
+def _named_network(file: str, raw: Mapping[str, Any]) -> str:
+    name = raw.get("network")
     return _absolute_path(Path(file).parent, name) if isinstance(name, str) else ""
 
 
