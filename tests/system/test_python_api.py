@@ -53,7 +53,7 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
 @pytest.mark.core
 def test_failures_raise_typed_errors_and_a_caught_violation_stays_in_the_verdict():
     with seatrial.network(NETWORK) as net:
-        with pytest.raises(seatrial.InputError, match="did you mean 'partition'"):
+        with pytest.raises(seatrial.InputError, match="closest name is 'partition'"):
             net.inject(partiton="halves")
         with pytest.raises(seatrial.InputError, match="storage fault"):
             net.inject(power_loss="n1")
