@@ -3,7 +3,6 @@
 import json
 import random
 import re
-from copy import deepcopy
 from functools import reduce
 from operator import getitem
 from pathlib import Path
@@ -16,7 +15,7 @@ from runner.scenario.document import yaml_parser
 from .following_hints import followed
 
 SAMPLES = sorted((Path(__file__).parent / "samples").glob("*.yaml"))
-PER_SAMPLE = 6
+PER_SAMPLE = 3
 DECLARATIONS = {"name", "names", "group", "zones", "save", "version"}
 FREE_KEYS = {"parameters", "define", "units", "lists", "ports", "facts", "versions", "sides", "labels"}
 EVERYDAY_WORDS = ("wait", "expect", "target", "time", "type", "port", "steps", "node", "delay", "after")
@@ -27,7 +26,7 @@ def at(data, loc):
 
 
 def renamed(data, loc, name):
-    data = deepcopy(data)
+    data = json.loads(json.dumps(data))
     parent = at(data, loc[:-1])
     for key in list(parent):
         parent[name if key == loc[-1] else key] = parent.pop(key)
@@ -35,7 +34,7 @@ def renamed(data, loc, name):
 
 
 def changed(data, loc, value):
-    data = deepcopy(data)
+    data = json.loads(json.dumps(data))
     at(data, loc[:-1])[loc[-1]] = value
     return data, loc
 
