@@ -50,7 +50,9 @@ def extended(
     )
 
 
-def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str, view: View) -> Evidence:
+def require_controls(
+    evidence: Evidence, load: WorkloadHistory, lookup: str, view: View | None = None
+) -> Evidence:
     """Require that a workload's key lookup passed its self-tests.
 
     A missing key counts only if the lookup has found a written key. A found key counts only if the lookup has
@@ -66,7 +68,7 @@ def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str, vie
             f"check that the request, 'ok' and 'value' of '{lookup}' match what 'send' writes",
         )
         if not load.acknowledged:
-            gap = Gap("nothing was acknowledged", unacknowledged_remedy(load, view))
+            gap = Gap("nothing was acknowledged", unacknowledged_remedy(load, view) if view else CHECK_SEND)
         return Evidence(gaps=(gap,))
     if not load.has_final_audit:  # an old journal
         return extended(evidence, caveats=[OLD_JOURNAL])
