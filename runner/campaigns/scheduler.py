@@ -175,9 +175,9 @@ class CampaignScheduler:
         }
         if not seeds:
             return
-        self._on_refusal(self._decision, self.results)
         pool.processes = self._open_processes()
-        with pool.processes:
+        with pool.processes:  # which handles the Ctrl-C that the announcement invites
+            self._on_refusal(self._decision, self.results)
             pool.processes.inherited = (lock,)
             while pool.is_busy or (seeds and not (pool.failure or pool.processes.stopped)):
                 if self._clock.now() > (self._gate.time_s or inf) and not pool.processes.stopped:

@@ -189,7 +189,8 @@ def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) ->
             for exchange in exchanges
         )
         # Once the nodes are up, missing facts are unlikely to appear, so shorten the default wait.
-        if is_ready and has_started and wait_s is None:
+        awaits_block = any(one.facts.get("height") == 0 and "block_age" in one.missing for one in exchanges)
+        if is_ready and has_started and wait_s is None and not awaits_block:
             deadline = min(deadline, clock.now() + SETTLE_S)
 
 

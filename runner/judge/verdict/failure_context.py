@@ -42,7 +42,8 @@ def _versions(
     """Return the version that each node in the causes ran when that node failed, if it is certain."""
     named = [node for cause in result.causes for node in cause.nodes]
     named += [node for cause in result.causes for one in cause.seen for node in one.nodes]
-    if not named:
+    compares_versions = any(cause.condition == "same_execution" for cause in result.causes)
+    if not named or compares_versions:
         return {}
     conditions = {cause.condition for cause in result.causes}
     since = min(window.frame.fault_began_at, window.frame.opens)

@@ -19,8 +19,9 @@ def log_quotes(verdict: Record, folder: Path | None) -> list[str]:
     has_suspects = violations or {"early_end", "forced_stop"} & set(verdict.get("gaps", ()))
     if not (has_suspects and folder and (folder / "logs").is_dir()):
         return []
-    if violations and any(cause.output for cause in causes_of(violations[0][0])[:1]):
-        return []  # the crash quotes its own line
+    main = causes_of(violations[0][0])[:1] if violations else ()
+    if any(cause.output or cause.condition == "same_execution" for cause in main):
+        return []  # these quote their own evidence
     logs = NodeLogs(folder / "logs")
     try:
         events = logs.observe(Reader(folder / "journal.jsonl").events(brief=lambda: True))
