@@ -56,6 +56,7 @@ class LabLocation:
     shared = False
     has_no_namespace = False
     cgroup_and_sandbox: Mapping[str, object] = MappingProxyType({})
+    subnets: Mapping[str, str] = MappingProxyType({})
     others = aliases = ()
 
     def __init__(self, index: int, namespace: int) -> None:

@@ -550,6 +550,8 @@ def _describe_for_monitor(node: Node) -> dict[str, Any]:
     }
     if location.shared:  # a shared namespace does not identify the node, so list its processes
         description["pids"] = sorted(node.known)
+    elif location.subnets:
+        description["subnets"] = location.subnets
     if location.has_no_namespace:
         description["away"] = True
     return description | dict(location.cgroup_and_sandbox)

@@ -12,6 +12,7 @@ import os
 import socket
 import struct
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from ipaddress import ip_network
 from time import monotonic
 from types import MappingProxyType
 
@@ -86,6 +87,8 @@ class NodeLocation:
         self.namespace = _NO_NAMESPACE
         self.inode = 0
         self.addresses: tuple[str, ...] = self.configured_addresses
+        self.subnets: Mapping[str, str] = {}
+        """Discovered address → its subnet, in CIDR notation."""
         self.aliases: Sequence[Alias] = ()
         self.link_local_addresses: tuple[str, ...] = ()
         """Link-local IPv6 addresses. They are not reported, but partitions cover them."""
@@ -260,7 +263,8 @@ class NodeLocation:
         """Refresh the addresses and return whether they changed. If none is left, keep the last."""
         if self._netlink is None:
             return False
-        global_addresses, link_local = _read_addresses(self._netlink)
+        subnets, link_local = _read_addresses(self._netlink)
+        global_addresses = tuple(subnets)
         # Configured addresses never change. Only the other addresses are recorded.
         if self.configured_addresses:
             self.undeclared = tuple(
@@ -273,6 +277,7 @@ class NodeLocation:
         if is_unchanged or not (global_addresses or link_local):
             return False
         self.addresses = global_addresses or self.addresses
+        self.subnets = subnets or self.subnets
         self.link_local_addresses = link_local
         return True
 
@@ -339,23 +344,24 @@ class NodeLocation:
 def host_addresses() -> tuple[str, ...]:
     """Return the global addresses of the agent's own network namespace."""
     with contextlib.closing(Netlink(buffer=1 << 16)) as netlink:
-        return _read_addresses(netlink)[0]
+        return tuple(_read_addresses(netlink)[0])
 
 
-def _read_addresses(netlink: Netlink) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return a namespace's distinct global addresses, IPv4 first, and its link-local IPv6 ones."""
-    by_scope: dict[int, dict[str, None]] = {_SCOPE_GLOBAL: {}, _SCOPE_LINK: {}}
+def _read_addresses(netlink: Netlink) -> tuple[dict[str, str], tuple[str, ...]]:
+    """Return a namespace's global addresses with their subnets, IPv4 first, and its link-local IPv6 ones."""
+    by_scope: dict[int, dict[str, str]] = {_SCOPE_GLOBAL: {}, _SCOPE_LINK: {}}
     # Each reply is an 8-byte ``struct ifaddrmsg``, followed by attributes.
     for body in netlink.ask(_RTM_GETADDR, DUMP, struct.pack("=BBBBi", 0, 0, 0, 0, 0)):
-        family, _, _, scope = struct.unpack_from("=BBBB", body)
+        family, prefix_length, _, scope = struct.unpack_from("=BBBB", body)
         if family not in _SCOPES or scope not in _SCOPES[family]:
             continue
         fields = dict(each(body[8:]))  # attribute type → value
         packed = fields.get(_LOCAL) or fields.get(_ADDRESS)
         if packed:
-            by_scope[scope][socket.inet_ntop(family, packed)] = None
-    ipv4_first = sorted(by_scope[_SCOPE_GLOBAL], key=lambda address: ":" in address)
-    return tuple(ipv4_first), tuple(by_scope[_SCOPE_LINK])
+            subnet = ip_network((packed, prefix_length), strict=False)
+            by_scope[scope][socket.inet_ntop(family, packed)] = str(subnet)
+    ipv4_first = sorted(by_scope[_SCOPE_GLOBAL].items(), key=lambda entry: ":" in entry[0])
+    return dict(ipv4_first), tuple(by_scope[_SCOPE_LINK])
 
 
 def pack_address(address: str) -> bytes:

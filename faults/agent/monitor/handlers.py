@@ -365,13 +365,12 @@ class Monitor:
         fields = request.fields
         if fields.get("kind", "tcp") != "tcp":
             raise Refused(f"probe: unknown kind {fields['kind']!r}; expected 'tcp'")
-        target = str(fields["to"])
+        node, target = self._nodes.get(str(fields["node"])), str(fields["to"])
         if any(watched.name == target for watched in self._nodes):
-            target = self._nodes.get(target).address
+            _, target = node.addresses_to(self._nodes.get(target))
         if not is_address(target):  # a DNS lookup would block the loop and use the wrong namespace
             raise Refused(f"probe: {target!r} is neither a node nor an address")
         timeout = request.seconds("timeout", FETCH_TIMEOUT_S)
-        node = self._nodes.get(str(fields["node"]))
         port = int(request.number("port", default=0, least=1, most=65535))
         probe(self._loop, self._nodes, node, (target, port), timeout, request.ok)
 

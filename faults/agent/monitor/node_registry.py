@@ -33,6 +33,7 @@ class _OpenedNode(NamedTuple):
     address: str
     ns: int
     identity: tuple[int, int]
+    subnets: tuple[tuple[str, str], ...] = ()
 
 
 def is_address(text: str) -> bool:
@@ -64,8 +65,8 @@ class WatchedNode:
     ``index`` is its position in the network. ``ns`` is its namespace descriptor (-1 if it has none), and
     ``identity`` that namespace's device and inode. ``slot`` distinguishes nodes that share a namespace and an
     address. ``group`` is a container's or pod's cgroup, and ``sandbox`` the PID of a pod's sandbox process,
-    which is not part of the node. ``others`` are secondary addresses of either family; probes use only
-    ``address``. In a shared namespace, ``pids`` attribute connections to the node.
+    which is not part of the node. ``others`` are secondary addresses of either family. In a shared
+    namespace, ``pids`` attribute connections to the node.
     """
 
     name: str
@@ -80,6 +81,24 @@ class WatchedNode:
     pids: tuple[int, ...] = ()
     shared: bool = False
     """Whether ``pids`` lists the node's processes, even if it is empty."""
+    subnets: tuple[tuple[str, str], ...] = ()
+    """The (address, subnet) pairs of ``family``, if the node has a namespace of its own on this host."""
+
+    @property
+    def is_multihomed(self) -> bool:
+        """Whether the address that a probe uses depends on the other node."""
+        return len(self.subnets) > 1
+
+    def addresses_to(self, receiver: WatchedNode) -> tuple[str, str]:
+        """Return a probe's source and destination: in a common subnet, or else the primary addresses.
+
+        Between two of its networks, Docker drops a packet or masquerades it, and then no fault matches it.
+        """
+        for destination, subnet in receiver.subnets:
+            for source, own_subnet in self.subnets:
+                if own_subnet == subnet and source != destination:  # equal for a bridge inside each node
+                    return source, destination
+        return self.address, receiver.address
 
     def port(self, base: int) -> int:
         """Return the node's UDP port for heartbeats (base 9) or scans (19). 0 (any port) stays 0."""
@@ -197,10 +216,10 @@ class WatchedNodes:
         if opened_node is None:
             self._nodes.pop(name, None)
             return
-        address, ns, identity = opened_node
+        address, ns, identity, subnets = opened_node
         index = existing.index if existing is not None else self._next_index()
         slot = self._free_slot(name, address, identity)  # offsets the node's probe ports
-        self._nodes[name] = WatchedNode(name, index, address, ns, identity, slot)
+        self._nodes[name] = WatchedNode(name, index, address, ns, identity, slot, subnets=subnets)
 
     def _update_details(self, described: Iterable[dict[str, Any]]) -> None:
         """Update the details that do not affect a node's sockets: its processes and secondary addresses."""
@@ -262,7 +281,7 @@ class WatchedNodes:
         old = self._nodes[name]
         if opened_node is None:
             return True
-        return (old.address, old.identity) != (opened_node.address, opened_node.identity)
+        return opened_node != (old.address, opened_node.ns, old.identity, old.subnets)
 
     @staticmethod
     def _open_node(item: dict[str, Any]) -> _OpenedNode:
@@ -279,7 +298,8 @@ class WatchedNodes:
                 f"node {name}: cannot open its network namespace {path}: {error.strerror}", "missing"
             ) from None
         status = os.fstat(ns)
-        return _OpenedNode(address, ns, (status.st_dev, status.st_ino))
+        subnets = tuple(one for one in item.get("subnets", {}).items() if (":" in one[0]) == (":" in address))
+        return _OpenedNode(address, ns, (status.st_dev, status.st_ino), subnets)
 
     def ports_of(self, name: str) -> Ports:
         """Return a node's declared ports."""
@@ -311,6 +331,10 @@ class WatchedNodes:
             raise Refused(f"no node is named {name!r}", "missing")
         return node
 
+    def anywhere(self, name: str) -> WatchedNode:
+        """Return a node of this host or of another. Raises Refused if it is unknown."""
+        return self.remote.get(name) or self.get(name)
+
     def select(self, names: Iterable[str] | None) -> list[WatchedNode]:
         """Return the named nodes (None: all) in network order. Raises Refused for an unknown name."""
         selected = list(self) if names is None else [self.get(n) for n in dict.fromkeys(names)]
@@ -336,7 +360,7 @@ class WatchedNodes:
             return socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
 
     def udp(self, node: WatchedNode, port: int, purpose: str) -> socket.socket:
-        """Create a UDP socket in the node's namespace, bound to its address.
+        """Create a UDP socket in the node's namespace, bound to its address, or to all if it is multihomed.
 
         ``port`` is a base port, which ``node.port`` offsets for nodes that share an address. ``purpose``
         names the socket's use in error messages. Raises Refused if the port is in use, and
@@ -344,7 +368,7 @@ class WatchedNodes:
         """
         sock = self.open(node, node.family, socket.SOCK_DGRAM)
         try:
-            sock.bind((node.address, node.port(port)))
+            sock.bind(("" if node.is_multihomed else node.address, node.port(port)))
         except OSError as error:
             sock.close()
             if error.errno == errno.EADDRNOTAVAIL:

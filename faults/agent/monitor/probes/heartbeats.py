@@ -207,7 +207,7 @@ class Heartbeats:
           addresses and ports that the route lists.
         """
         sender = self._nodes.get(pair.a)
-        receiver = self._nodes.remote.get(pair.b) or self._nodes.get(pair.b)
+        receiver = self._nodes.anywhere(pair.b)
         probe, route = pair.port_probe, pair.route
         if probe is None:
             return route.paths(self._nodes, sender, sender.port(PORT)) if route else []
@@ -225,7 +225,8 @@ class Heartbeats:
                 return [path for path in route_paths if path.to_port == receiver_port]
             # Only the sender's port is tested, so avoid the receiver's port of the same name.
             return [path for path in route_paths if path.to_port != receiver_port]
-        return [Path(probe.protocol, sender.address, src_port, receiver.address, dst_port)]
+        source, destination = sender.addresses_to(receiver)
+        return [Path(probe.protocol, source, src_port, destination, dst_port)]
 
     def _open_endpoint(self, key: _Key) -> _Endpoint | None:
         """Open the socket of a (node, protocol); None without an address, so its heartbeats count as lost."""
@@ -239,10 +240,10 @@ class Heartbeats:
         except AddressUnavailable:
             return None
 
-    def _destination(self, name: str) -> tuple[str, int]:
-        """Return the address and heartbeat port of a node on another host or on this one."""
-        node = self._nodes.remote.get(name) or self._nodes.get(name)
-        return node.address, node.port(PORT)
+    def _destination(self, pair: Pair) -> tuple[str, int]:
+        receiver = self._nodes.anywhere(pair.b)
+        _, address = self._nodes.anywhere(pair.a).addresses_to(receiver)
+        return address, receiver.port(PORT)
 
     def _local_endpoints(self, pairs: Iterable[Pair]) -> set[_Key]:
         """Return the (node, protocol) of each socket that these pairs need on this host."""
@@ -297,7 +298,7 @@ class Heartbeats:
         """
         remote = self._nodes.remote
         for pair in self._pairs:
-            pair.destination = self._destination(pair.b)
+            pair.destination = self._destination(pair)
             if pair.protocol and pair.a not in remote:  # this host sends crafted packets, not ordinary UDP
                 pair.paths = self._paths(pair)
             # ``due`` is when a remote sender's next heartbeat is expected. It must not be in the past.

@@ -180,9 +180,9 @@ class _Measurement:
         except BaseException:
             self.close()
             raise
-        self._addresses = {name: sock.getsockname() for name, sock in (self._reserved or self._socks).items()}
-        for node in map(nodes.remote.__getitem__, self._remote):
-            self._addresses[node.name] = node.address, node.port(self._port)
+        self._ports = {name: sock.getsockname()[1] for name, sock in (self._reserved or self._socks).items()}
+        self._ports |= {name: nodes.remote[name].port(self._port) for name in self._remote}
+        self._nodes = {name: nodes.anywhere(name) for name in self.names}
         self._initial_drops = self._stream_drops = self._drops()
 
     def _drops(self) -> dict[str, int]:
@@ -203,7 +203,7 @@ class _Measurement:
         if self._request.port:
             self._reserved[name] = sock
             sock = open_raw_socket(nodes, node, UDP)
-            sock.bind((node.address, 0))
+            sock.bind((self._reserved[name].getsockname()[0], 0))
         # The privileged options may exceed the system's limit on buffer sizes.
         for privileged_option, ordinary_option in (
             (_SO_RCVBUFFORCE, socket.SO_RCVBUF),
@@ -329,9 +329,10 @@ class _Measurement:
 
     def _addressed(self, flow: Flow, payload: bytes) -> tuple[bytes, Any]:
         """Return the arguments of ``sendto`` for a flow's packet."""
+        here, there = self._nodes[flow.a].addresses_to(self._nodes[flow.b])
+        from_port, to_port = self._ports[flow.a], self._ports[flow.b]
         if not self._request.port:
-            return payload, self._addresses[flow.b]
-        (here, from_port), (there, to_port) = self._addresses[flow.a][:2], self._addresses[flow.b][:2]
+            return payload, (there, to_port)
         if sender_port := self._node_ports[flow.a]:
             data = PROBE_PREFIX + payload
             return struct.pack(">HHHH", sender_port, to_port, 8 + len(data), 0) + data, (there, 0)

@@ -10,6 +10,7 @@ nodes.
 from __future__ import annotations
 
 import contextlib
+import functools
 import random
 import socket
 import struct
@@ -65,10 +66,20 @@ class _Group:
             [zlib.crc32(name.encode()) for name in self.names] if self.remote_indexes else range(len(nodes))
         )
         """Sender IDs, which are the same on every host."""
-        self.hosts = [(node.address, node.port(PORT)) for node in nodes]
+        self._nodes = nodes
         self.socks = socks
         self.fds = [_NO_FD if sock is None else sock.fileno() for sock in socks]
-        self.sender = Sender(self.hosts)
+        positions = range(len(nodes))
+        if any(node.is_multihomed for node in nodes):
+            sender_to = functools.cache(Sender)
+            self.senders = [sender_to(tuple(self.destination(a, b) for b in positions)) for a in positions]
+        else:
+            self.senders = [Sender([(node.address, node.port(PORT)) for node in nodes])] * len(nodes)
+
+    def destination(self, sender: int, receiver: int) -> tuple[str, int]:
+        """Return the address and port at which one node probes another."""
+        _, address = self._nodes[sender].addresses_to(self._nodes[receiver])
+        return address, self._nodes[receiver].port(PORT)
 
     def unseen(self) -> list[tuple[int, int]]:
         """Return the (local sender, remote receiver) pairs, whose arrivals only other hosts see."""
@@ -218,7 +229,7 @@ class ReachabilityScanner:
         slice_end = monotonic() + SLICE_S
         local_senders = [sender for sender in range(len(group.names)) if sender not in group.remote_indexes]
         for sender in local_senders:
-            failed = group.sender.to_others(group.fds[sender], sender, arrivals.number(sender))
+            failed = group.senders[sender].to_others(group.fds[sender], sender, arrivals.number(sender))
             # ``OURS`` are the send errors caused by local overload.
             is_overloaded = is_overloaded or any(code in OURS for _, code in failed)
             for receiver in group.remote_indexes:
@@ -288,7 +299,7 @@ class ReachabilityScanner:
             if sock:  # a sender that is remote or lacks its address has none
                 with contextlib.suppress(OSError):  # the pair stays unreachable
                     for _ in range(copies):
-                        sock.sendto(payload, group.hosts[receiver])
+                        sock.sendto(payload, group.destination(sender, receiver))
             if monotonic() >= slice_end:
                 self._drain(group, arrivals)
                 yield None

@@ -26,8 +26,9 @@ def probe_rejection(
 
     ``routed`` has the receiver's addresses and ports that a firewall passes, if it does not pass all.
     """
-    sender, receiver = nodes.get(pair[0]), nodes.remote.get(pair[1]) or nodes.get(pair[1])
-    from_port, targets = sender.port(HEARTBEAT_PORT), routed or [(receiver.address, HEARTBEAT_PORT)]
+    sender, receiver = nodes.get(pair[0]), nodes.anywhere(pair[1])
+    _, destination = sender.addresses_to(receiver)
+    from_port, targets = sender.port(HEARTBEAT_PORT), routed or [(destination, HEARTBEAT_PORT)]
     if port is not None and (to_port := number_of(nodes.ports_of(receiver.name), port)):
         targets = [(address, to_port) for address, _ in targets]
     elif port is not None:
