@@ -483,6 +483,17 @@ NamesField = Annotated[
 ]
 
 
+def _label_values(value: Any) -> str | tuple[str, ...]:
+    values = tuple(as_list(value))
+    if not values or not all(isinstance(one, str) for one in values):
+        raise problem(
+            "label",
+            "{v} is not a label's value: write text in quotes, or a list of it",
+            v=format_value(value),
+        )
+    return value if isinstance(value, str) else values
+
+
 def participant_name(value: Any) -> Any:
     """Return the canonical name of a participant: ``2`` and ``"02"`` are both ``"2"``."""
     text = str(value) if type(value) is int else value
@@ -563,8 +574,8 @@ class Targets(Values):
     """Keeps only nodes in these zones."""
     host: NamesField | None = None
     """Keeps only nodes on these hosts."""
-    label: dict[str, str] | None = None
-    """Keeps only nodes that have all these labels."""
+    label: dict[str, Annotated[str | tuple[str, ...], BeforeValidator(_label_values)]] | None = None
+    """Keeps only nodes that have all these labels. A list allows any of its values: ``{release: [a, b]}``."""
     participant: ParticipantsField | None = None
     """Keeps only the clients of these participants: ``2`` or ``[1, 2]``."""
     where: BoundField | None = None

@@ -15,7 +15,7 @@ from fractions import Fraction
 from typing import Any
 
 from faults.bounds import Incomparable, NodeFacts, absolute, compare, is_point
-from faults.fields import Amount, AnyAmount, Bound, Relative, Targets, graph_criterion
+from faults.fields import Amount, AnyAmount, Bound, Relative, Targets, as_list, graph_criterion
 from faults.graph_targets import rank
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided
 from faults.node_references import resolve_node_reference
@@ -52,7 +52,7 @@ def _apply_filters(wanted: Targets, candidates: frozenset[str], pool: Pool) -> l
 
     Raises ChoiceError if none does, and Undecided if ``where`` needs facts that have not been observed yet.
     """
-    nodes = [n for n in pool.nodes if n.name in candidates and _matches(n, wanted)]
+    nodes = [n for n in pool.nodes if n.name in candidates and matches_metadata(n, wanted)]
     if wanted.where is not None:
         if not pool.facts:
             raise Undecided(str(wanted.where))
@@ -338,7 +338,8 @@ def describe(wanted: Targets) -> str:
         k: _format_names(v) if isinstance(v, tuple) else str(getattr(wanted, k)) for k, v in fields.items()
     }
     if wanted.label:
-        formatted["label"] = "{" + ", ".join(f"{k}: {v}" for k, v in wanted.label.items()) + "}"
+        labels = (f"{key}: {_format_names(as_list(values))}" for key, values in wanted.label.items())
+        formatted["label"] = "{" + ", ".join(labels) + "}"
     if list(formatted) == ["of"]:
         return formatted["of"]
     return "{" + ", ".join(f"{k}: {v}" for k, v in formatted.items()) + "}"
@@ -385,13 +386,13 @@ def _resolve_names(selectors: Sequence[str], pool: Pool) -> tuple[frozenset[str]
     return frozenset(named), frozenset(named | expanded)
 
 
-def _matches(node: NodeInfo, selector: Targets) -> bool:
+def matches_metadata(node: NodeInfo, selector: Targets) -> bool:
     """Return whether a node passes the selector's zone, host, participant and label filters."""
     return (
         (selector.zone is None or node.zone in selector.zone)
         and (selector.host is None or node.host in selector.host)
         and (selector.participant is None or node.participant in selector.participant)
-        and (selector.label is None or all(node.labels.get(k) == v for k, v in selector.label.items()))
+        and all(node.labels.get(key) in as_list(values) for key, values in (selector.label or {}).items())
     )
 
 

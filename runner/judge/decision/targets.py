@@ -10,6 +10,7 @@ from functools import cached_property
 from faults.fault import NodeInfo
 from faults.fields import Bound, Targets, problem
 from faults.participants import Participants
+from faults.select import matches_metadata
 
 
 @dataclass(frozen=True)
@@ -63,12 +64,8 @@ class Roster:
         """
         chosen = set(self.members) if targets.of is None else self._union(targets.of)
         for info in self.nodes:
-            is_excluded = (
-                (targets.zone is not None and info.zone not in targets.zone)
-                or (targets.host is not None and info.host not in targets.host)
-                or (targets.participant is not None and info.participant not in targets.participant)
-                or any(info.labels.get(label) != value for label, value in (targets.label or {}).items())
-                or (targets.where is not None and not (complies and complies(info.name, targets.where)))
+            is_excluded = not matches_metadata(info, targets) or (
+                targets.where is not None and not (complies and complies(info.name, targets.where))
             )
             if is_excluded:
                 chosen.discard(info.name)
