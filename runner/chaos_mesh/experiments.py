@@ -13,6 +13,7 @@ Translated = tuple[str, dict[str, Any]]
 """A fault's kind and fields."""
 
 _PREFIXES = {"": 1.0, "k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12}
+_KUBELET_GRACE_S = 2.0
 _PROBABILITIES = ("loss", "duplicate", "corrupt")
 
 
@@ -86,14 +87,18 @@ def _pod(spec: Fields, selectors: Selectors, notes: list[str]) -> Translated:
     targets, grace_s = selectors.targets(spec), spec.number("gracePeriod", "0")
     if action == "pod-failure":  # Chaos Mesh swaps the image, so the kubelet stops the containers gracefully
         return "kill", targets | {"signal": "term"}
-    if action == "pod-kill":
-        notes.append(
-            "'pod-kill' replaces the pod. For 'restart' to do so, set 'restart: pod' in the network."
-        )
-        if grace_s:
-            spec.leave_out("gracePeriod", "set 'stop.timeout' in the network instead")
-            return "restart", targets | {"signal": "term"}
-    return "restart", targets
+    if action == "container-kill":
+        return "restart", targets
+    notes.append(
+        "'pod-kill' replaces the pod. For 'restart' to do so, set 'restart: pod' in the network or, with "
+        "'deploy', 'replace: true' in the step."
+    )
+    notes.append(
+        f"After 'pod-kill', SIGKILL follows SIGTERM within {max(grace_s, _KUBELET_GRACE_S):g} s, whereas "
+        "'signal: term' waits for the pod's own grace period. If the node needs longer to stop, write "
+        "'signal: kill'."
+    )
+    return "restart", targets | {"signal": "term"}
 
 
 def _time(spec: Fields, selectors: Selectors, notes: list[str]) -> Translated:

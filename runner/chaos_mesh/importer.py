@@ -9,7 +9,8 @@ from math import inf
 from typing import Any
 
 from runner.chaos_mesh.fields import Fields, Untranslatable, quantity
-from runner.chaos_mesh.timeline import Step, Timeline
+from runner.chaos_mesh.steps import Step, arrange
+from runner.chaos_mesh.timeline import Timeline
 from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse_documents
 from runner.chaostoolkit.translation.importer import ImportResult
 from runner.chaostoolkit.translation.omission import Omission
@@ -50,11 +51,14 @@ def namespace_of(network: bytes, file: str) -> str:
     return ""
 
 
-def _timeline(resources: Sequence[Any], namespace: str) -> Timeline:
-    timeline = Timeline(namespace)
+def _timeline(resources: Sequence[Any], namespace: str, horizon_s: float = 0.0) -> Timeline:
+    timeline = Timeline(namespace, horizon_s)
     for number, resource in enumerate(resources, 1):
         with timeline.skipping_errors():
             _add_resource(timeline, Fields(resource, f"document {number}"))
+    if not horizon_s and any(step.is_scheduled for step in timeline.steps):
+        last_s = max(step.end_s if step.end_s < inf else step.start_s for step in timeline.steps)
+        return _timeline(resources, namespace, last_s)
     return timeline
 
 
@@ -73,6 +77,7 @@ def translate(resources: Sequence[Any], file: str, network: str = "", namespace:
     if not timeline.steps:
         reasons = " ".join(f"{_printable(str(omission))}." for omission in left_out)
         raise ExperimentError(f"{file}: no fault of this Chaos Mesh manifest can be translated. {reasons}")
+    steps = arrange(timeline.steps, timeline.notes)
     where = f", which should be in the namespace {name!r}" if (name := timeline.selectors.namespace) else ""
     notes = [f"Selectors match only the network's nodes{where}.", *dict.fromkeys(timeline.notes)]
     comments = [
@@ -85,7 +90,7 @@ def translate(resources: Sequence[Any], file: str, network: str = "", namespace:
         "seatrial: 2",
         *([f"network: {_flow(network)}"] if network else []),
         "timeline:",
-        *map(_format_step, sorted(timeline.steps, key=lambda step: step.start_s)),
+        *map(_format_step, steps),
     ]
     return ImportResult("\n".join(lines) + "\n", tuple(left_out), tuple(notes), complete=bool(network))
 
@@ -109,6 +114,10 @@ def _format_step(step: Step) -> str:
     fields: dict[str, Any] = {"name": step.name, "at": quantity(_FIRST_STEP_S + step.start_s, "s")}
     if step.end_s > step.start_s:
         fields["for"] = "rest" if step.end_s == inf else quantity(step.end_s - step.start_s, "s")
+    if step.times > 1:
+        fields["repeat"] = {"times": step.times, "every": quantity(step.every_s, "s")}
+        if any("pick" in selector for selector in step.selectors):
+            fields["repeat"]["redraw"] = True
     fields[step.kind] = step.fields
     return "  - " + "\n    ".join(f"{key}: {_flow(value)}" for key, value in fields.items())
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from faults.fields import as_list
 from runner.chaos_mesh.fields import Fields, Untranslatable
 
 _NAME = r"[A-Za-z0-9][\w./-]*"
@@ -29,7 +30,9 @@ class Selectors:
         selector = spec.child("selector")
         matching = self._named_pods(selector) if "pods" in selector else self._matching_pods(selector)
         labels = matching.get("label", {})
-        for name in (*matching.get("of", ()), *matching.get("host", ()), *labels, *labels.values()):
+        names = (name for field in ("of", "but", "host") for name in matching.get(field, ()))
+        values = (value for allowed in labels.values() for value in as_list(allowed))
+        for name in (*names, *labels, *values):
             if name and not re.fullmatch(_NAME, name):
                 raise spec.error("selector", f"{name!r:.60} is not a valid name or label; fill it in")
         if "of" in matching:
@@ -60,14 +63,18 @@ class Selectors:
             restrict("label", key, [labels.text(key, "")])
         for raw in selector.items("expressionSelectors"):
             expression = Fields(raw, f"{selector.path}.expressionSelectors")
-            expression.choice("operator", "In")
             key, values = expression.text("key"), expression.texts("values")
-            if key == _POD_NAME_LABEL:
+            operator = expression.text("operator")
+            if (key, operator) == (_POD_NAME_LABEL, "NotIn") and values:
+                allowed.setdefault(("but", ""), []).extend(values)
+            elif operator != "In":
+                raise expression.error(
+                    "operator", f"{operator!r:.60} is not supported; list values with 'In'"
+                )
+            elif key == _POD_NAME_LABEL:
                 restrict("of", "", values)
-            elif len(values) == 1:
-                restrict("label", key, values)
             else:
-                raise expression.error("values", "a label can have only one value; write a step for each")
+                restrict("label", key, values)
         fields = selector.child("fieldSelectors")
         for key, field in (("metadata.name", "of"), ("spec.nodeName", "host")):
             if key in fields:
@@ -80,7 +87,11 @@ class Selectors:
         if unknown := next(selector.omissions(), None):
             raise Untranslatable(unknown.what, f"{unknown.why}; {_REMEDY}")
         self._enter_namespace(selector, "namespaces", namespaces)
-        label = {key: values[0] for (field, key), values in allowed.items() if field == "label"}
+        label = {
+            key: values if values[1:] else values[0]
+            for (field, key), values in allowed.items()
+            if field == "label"
+        }
         names = {field: values for (field, _), values in allowed.items() if field != "label"}
         return {**names, **({"label": label} if label else {})}
 

@@ -2,50 +2,35 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
+from itertools import count
 from math import inf
-from typing import Any, NamedTuple
+from typing import Any
 
 from pydantic import ValidationError
 
 from faults.fault import catalogue
+from runner.chaos_mesh.cron import parse_cron
 from runner.chaos_mesh.experiments import EXPERIMENTS
 from runner.chaos_mesh.fields import Fields, Untranslatable
 from runner.chaos_mesh.selectors import Selectors
+from runner.chaos_mesh.steps import Step
 from runner.chaostoolkit.translation.omission import Omission
 
 _MAX_TEMPLATE_RUNS, _MAX_DEPTH = 2000, 40
+_MAX_SCHEDULED = 500
+_ASSUMED_DEADLINE_S = 30.0
 _SIMILAR = {"IOChaos": "'starve' with 'disk', or 'fsync'", "HTTPChaos": "'link' or 'cut' with 'ports'"}
-
-
-class Step(NamedTuple):
-    """A fault and its period. A momentary fault ends at its start, and a permanent one at infinity."""
-
-    name: str
-    start_s: float
-    end_s: float
-    kind: str
-    fields: dict[str, Any]
-
-    def choose_independently(self) -> None:
-        """Let the step hit the targets of other steps too."""
-        ends = [
-            *self.fields.get("between", ()),
-            *(self.fields[k] for k in ("from", "to") if k in self.fields),
-        ]
-        for targets in ends or [self.fields]:
-            if isinstance(targets, dict) and targets.get("pick") == 1:
-                targets["pick"] = "any 1"
-        if not ends:
-            self.fields.setdefault("pick", "any 100%")
 
 
 class Timeline:
     """Collects steps, and everything that could not become one."""
 
-    def __init__(self, namespace: str) -> None:
+    def __init__(self, namespace: str, horizon_s: float) -> None:
+        """Endless schedules run at least twice, and until ``horizon_s``."""
+        self._horizon_s = horizon_s
         self.steps: list[Step] = []
         self.left_out: list[Omission] = []
         self.notes: list[str] = []
@@ -68,10 +53,45 @@ class Timeline:
         if kind == "Workflow":
             return self._add_workflow(spec, start_s, limit_s)
         if kind == "Schedule":
-            for key in ("historyLimit", "concurrencyPolicy", "startingDeadlineSeconds", "schedule"):
-                spec.leave_out(key, "the experiment runs once; add 'repeat' to its step")
-            self._add_embedded(spec.text("type"), name, spec, start_s, limit_s)
-            return limit_s
+            spec.take("historyLimit")
+            run = partial(self._add_embedded, spec.text("type"), name, spec)
+            return self._add_schedule(spec, "schedule", run, start_s, limit_s)
+        if "scheduler" in spec:  # Chaos Mesh 1
+            run = partial(self._add_experiment, kind, name, spec)
+            return self._add_schedule(spec.child("scheduler"), "cron", run, start_s, limit_s)
+        return self._add_experiment(kind, name, spec, start_s, limit_s)
+
+    def _add_schedule(
+        self, spec: Fields, key: str, run: Callable[[float, float], float], start_s: float, limit_s: float
+    ) -> float:
+        next_tick, first = parse_cron(spec, key), len(self.steps)
+        may_overlap = spec.choice("concurrencyPolicy", "Forbid", "Allow", default="Forbid") == "Allow"
+        late_s = spec.number("startingDeadlineSeconds") if "startingDeadlineSeconds" in spec else inf
+        if (due_s := next_tick(start_s)) >= limit_s:
+            raise spec.error(key, "it is never due, or only after its template's deadline")
+        for runs in count(1):
+            end_s = run(due_s, limit_s)
+            # A run that its predecessor has blocked starts late, unless it has missed its deadline.
+            free_s = due_s if may_overlap else end_s
+            due_s = max(free_s, next_tick(max(due_s, free_s - late_s))) if free_s < inf else inf
+            if due_s >= limit_s or len(self.steps) == first:
+                break
+            if limit_s == inf and runs >= 2 and due_s > self._horizon_s:
+                self.notes.append(
+                    "An endless schedule stops when each schedule has run twice and the other faults have "
+                    "ended. Raise 'repeat.times' for more."
+                )
+                break
+            if max(runs, len(self.steps), self._template_runs) >= _MAX_SCHEDULED:
+                spec.leave_out(key, f"the scenario is full, so this schedule stops after run {runs}")
+                break
+        for step in self.steps[first:]:
+            step.is_scheduled = True
+        if "@every" not in spec.raw[key]:
+            self.notes.append("Cron schedules are timed as if the manifests were applied at midnight.")
+        return limit_s
+
+    def _add_experiment(self, kind: str, name: str, spec: Fields, start_s: float, limit_s: float) -> float:
         if kind not in EXPERIMENTS:
             hint = f"; the nearest fault is {_SIMILAR[kind]}" if kind in _SIMILAR else ""
             raise Untranslatable(spec.path, f"{kind} is not supported{hint}")
@@ -95,28 +115,9 @@ class Timeline:
             raise Untranslatable(spec.path, "its duration is zero")
         elif end_s == inf:
             self.notes.append("A fault without a duration has 'for: rest'. Set one to check the recovery.")
-        self._append(Step(self._unique_name(name), start_s, end_s, fault_kind, fields))
+        has_tc_filter = kind == "NetworkChaos" and "target" in spec and spec.raw["action"] != "partition"
+        self.steps.append(Step(name, start_s, end_s, fault_kind, fields, has_tc_filter))
         return end_s
-
-    def _append(self, step: Step) -> None:
-        """Add a step. Unlike experiments, overlapping steps of one kind avoid each other's targets."""
-        for other in self.steps:
-            overlaps = max(other.start_s, step.start_s) < min(other.end_s, step.end_s)
-            if other.kind == step.kind and (overlaps or other.start_s == step.start_s):
-                step.choose_independently()
-                other.choose_independently()
-        self.steps.append(step)
-
-    def _unique_name(self, name: str) -> str:
-        stem = re.sub(r"[^a-z0-9]+", "-", name.lower())[:50].strip("-")
-        if not re.fullmatch(r"[a-z]\w*-.*[a-z].*", stem):  # it could be the name of a group or node
-            stem = f"chaos-{stem}".rstrip("-")
-        taken = {step.name for step in self.steps}
-        return (
-            stem
-            if stem not in taken
-            else next(f"{stem}-{n}" for n in range(2, len(taken) + 2) if f"{stem}-{n}" not in taken)
-        )
 
     def _add_embedded(self, kind: str, name: str, parent: Fields, start_s: float, limit_s: float) -> float:
         if kind in EXPERIMENTS:
@@ -162,7 +163,9 @@ class Timeline:
                     end_s = self._add_embedded(kind, name, template, start_s, limit_s)
                 self.left_out += template.omissions()
             if not has_deadline and end_s == start_s:
-                self.notes.append(f"The template {name!r} has no deadline, so the next one follows at once.")
+                assumed_s = min(_ASSUMED_DEADLINE_S, (limit_s - start_s) / len(templates))
+                self.notes.append(f"The template {name!r} has no deadline, so it gets {assumed_s:.3g} s.")
+                end_s += assumed_s
             return limit_s if has_deadline else end_s
 
         end_s = run(spec.text("entry"), start_s, limit_s, ())

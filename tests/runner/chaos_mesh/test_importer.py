@@ -7,6 +7,8 @@ from random import Random
 import pytest
 import yaml
 
+from runner.chaos_mesh.cron import parse_cron
+from runner.chaos_mesh.fields import Fields
 from runner.chaos_mesh.importer import manifests, translate
 from runner.chaostoolkit.translation.experiment_parser import ExperimentError
 from runner.cli.import_ import import_
@@ -16,6 +18,7 @@ from tests.faults import pools
 EAST, WEST = ({"label": {"site": site}} for site in ("east", "west"))
 FROM_EAST = {"mode": "all", "selector": {"labelSelectors": {"site": "east"}}}
 TARGET = "target: {mode: all, selector: {labelSelectors: {site: west}}}"
+STOP_EAST = {**EAST, "signal": "term"}
 OUTWARDS = {"from": EAST, "to": "nodes"}
 
 
@@ -43,6 +46,22 @@ def pod(name, action, **more):
     return {"name": name, "templateType": "PodChaos", "podChaos": {**FROM_EAST, "action": action}, **more}
 
 
+def schedule(cron, duration="20s", **more):
+    chaos = {**FROM_EAST, "mode": "one", "action": "pod-failure", "duration": duration}
+    return resource("Schedule", {"schedule": cron, "type": "PodChaos", "podChaos": chaos, **more})
+
+
+def starts(*resources):
+    steps, _ = imported(*({**one, "metadata": {"name": f"r{n}"}} for n, one in enumerate(resources)))
+    found = [[] for _ in resources]
+    for step in steps:
+        repeat = step.get("repeat", {"times": 1, "every": "0s", "redraw": True})
+        assert repeat["redraw"]
+        at_s, every_s = float(step["at"][:-1]) - 1, float(repeat["every"][:-1])
+        found[int(step["name"].split("-")[1][1:])] += [at_s + n * every_s for n in range(repeat["times"])]
+    return found
+
+
 FAULTS = [
     ("Network", f"action: partition, {TARGET}", "cut", {"from": EAST, "to": WEST}, ""),
     ("Network", f"action: partition, direction: from, {TARGET}", "cut", {"from": WEST, "to": EAST}, ""),
@@ -62,9 +81,15 @@ FAULTS = [
         {**OUTWARDS, "rate": "8mbit"},
         "bandwidth.limit",
     ),
-    ("Pod", "action: pod-kill, mode: one", "restart", {**EAST, "pick": 1}, ""),
-    ("Pod", "action: pod-kill, mode: fixed-percent, value: '30'", "restart", {**EAST, "pick": "any 30%"}, ""),
-    ("Pod", "action: pod-kill, mode: random-max-percent, value: '100'", "restart", EAST, "mode"),
+    ("Pod", "action: pod-kill, mode: one", "restart", {**STOP_EAST, "pick": 1}, ""),
+    (
+        "Pod",
+        "action: pod-kill, mode: fixed-percent, value: '30'",
+        "restart",
+        {**STOP_EAST, "pick": "any 30%"},
+        "",
+    ),
+    ("Pod", "action: pod-kill, mode: random-max-percent, value: '100'", "restart", STOP_EAST, "mode"),
     (
         "Pod",
         "action: pod-failure, mode: fixed, value: 2",
@@ -157,7 +182,9 @@ def test_a_damaged_manifest_causes_no_traceback_and_no_other_scenario_keys():
     rng = Random(1)
     for _ in range(500):
         kind, spec, *_ = rng.choice(FAULTS)
-        inner = damaged = json.loads(json.dumps(rng.choice([WORKFLOW, resource(f"{kind}Chaos", spec)])))
+        inner = damaged = json.loads(
+            json.dumps(rng.choice([WORKFLOW, schedule("@daily"), resource(f"{kind}Chaos", spec)]))
+        )
         while True:
             key = rng.choice(list(inner) if isinstance(inner, dict) else range(len(inner)))
             key = "spec" if inner is damaged and rng.random() < 0.8 else key
@@ -206,3 +233,83 @@ def test_a_mode_takes_as_many_nodes_as_in_chaos_mesh_beside_another_experiment(m
     for step in imported(experiment, experiment)[0]:
         busy = pools.pool(3, busy=frozenset({"n1", "n2", "n3"}))
         assert len(pools.fault("clock", step["clock"]).choose(busy).targets) == count
+
+
+@pytest.mark.parametrize(
+    ("resources", "expected"),
+    [
+        ([schedule("0-59/2 * * * *"), schedule("1-59/2 * * * *")], [[60, 180], [0, 120]]),
+        ([schedule("@every 1m"), schedule("@every 2m")], [[0, 60, 120, 180], [60, 180]]),
+        ([schedule("0 2 * * *", "2m"), schedule("1 2 * * *")], [[0, 420], [60, 480]]),
+        ([schedule("1,2,5 * * * *"), schedule("@every 3m")], [[0, 60, 240], [120, 300]]),
+        ([schedule("@every 15s", concurrencyPolicy="Allow")], [[0, 15, 30]]),
+        ([schedule("@every 15s")], [[0, 20, 40]]),
+        ([schedule("*/15 * * * * *", startingDeadlineSeconds=1)], [[0, 30]]),
+        ([schedule("@every 15s", None)], [[0]]),
+        ([resource("PodChaos", "action: pod-kill, mode: one, scheduler: {cron: '@every 2m'}")], [[0, 120]]),
+    ],
+)
+def test_schedules_keep_their_intervals_and_offsets(resources, expected):
+    assert starts(*resources) == expected
+
+
+@pytest.mark.parametrize(
+    ("cron", "days"),
+    [("@weekly", 6), ("0 12 ? feb Mon-Tue", 35.5), ("0 0 */19 * 3", 2), ("TZ=UTC 0 0/6 * * *", 0.25)],
+)
+def test_the_first_tick_of_a_cron_expression(cron, days):
+    assert parse_cron(Fields({"cron": cron}, ""), "cron")(0) == days * 86400
+
+
+@pytest.mark.parametrize("cron", ["* * * *", "*/0 * * * *", "61 * * * *", "0 0 30 2 *", "@every day"])
+def test_a_schedule_that_never_runs_is_refused(cron):
+    with pytest.raises(ExperimentError, match=r"spec\.schedule"):
+        imported(schedule(cron))
+
+
+def test_a_schedule_that_is_cut_short_is_listed():
+    assert imported(schedule("@every 1m"), schedule("@yearly"))[1] == {"schedule"}
+
+
+def test_serial_templates_never_begin_together_and_a_deadline_ends_a_schedule():
+    often = {
+        "name": "s",
+        "templateType": "Schedule",
+        "deadline": "100s",
+        "schedule": schedule("@every 30s")["spec"],
+    }
+    steps, _ = imported(workflow(group("all", "Serial", "a", "a", "s", "a"), pod("a", "pod-kill"), often))
+    assert [step["at"] for step in steps] == ["1s", "31s", "91s", "151s", "161s"]
+    assert (steps[2]["repeat"]["times"], steps[3]["for"]) == (2, "10s")
+
+
+@pytest.mark.parametrize(
+    ("other", "differs"),
+    [
+        (TARGET, True),
+        ("target: {mode: all, selector: {}}", True),
+        (f"{TARGET}, direction: both", True),
+        (f"{TARGET}, direction: from", False),
+        (TARGET.replace("west", "north"), False),
+        ("", False),
+    ],
+)
+def test_delays_that_add_up_only_in_seatrial_are_noted(other, differs):
+    delays = [
+        resource("NetworkChaos", f"action: delay, delay: {{latency: 1s}}, {to}") for to in (TARGET, other)
+    ]
+    assert ("add up" in translate(delays, "m.yaml").text) == differs
+
+
+def test_one_pod_is_chosen_from_all_values_of_a_label():
+    selector = "{expressionSelectors: [{key: site, operator: In, values: [east, '2']}]}"
+    (step,), _ = imported(resource("PodChaos", f"action: container-kill, mode: one, selector: {selector}"))
+    assert step["restart"] == {"label": {"site": ["east", "2"]}, "pick": 1}
+
+
+def test_pods_can_be_excluded_by_name():
+    spared = "{key: statefulset.kubernetes.io/pod-name, operator: NotIn, values: [n1, n2]}"
+    (step,), _ = imported(
+        resource("PodChaos", f"action: pod-kill, selector: {{expressionSelectors: [{spared}]}}")
+    )
+    assert step["restart"]["but"] == ["n1", "n2"]
