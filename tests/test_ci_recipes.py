@@ -9,7 +9,8 @@ from tests.builders.ci_recipes import PROGRAM, recipes
 
 STAND_IN = """#!/bin/sh
 [ "$1" = heal ] && { echo "$*" > healed; exit; }
-if [ "$4" = none ]; then echo none; else cat "$4"; fi > compared
+echo "$*" > arguments
+if [ -f "$4" ]; then cat "$4"; else echo "$4"; fi > compared
 mkdir -p runs/gate; git log -1 --format=%s > runs/gate/gate.json
 ! grep -q bad runs/gate/gate.json
 """
@@ -18,9 +19,11 @@ mkdir -p runs/gate; git log -1 --format=%s > runs/gate/gate.json
 class Project:
     def __init__(self, folder, recipe):
         self.folder, self.recipe, self.jobs = folder, recipe, 0
-        self.env = {"PATH": os.environ["PATH"], "HOME": str(folder), "GIT_CONFIG_NOSYSTEM": "1"}
-        (folder / "seatrial").write_text(STAND_IN)
-        (folder / "seatrial").chmod(0o755)
+        self.env = {"PATH": f"{folder}:{os.environ['PATH']}", "HOME": str(folder), "GIT_CONFIG_NOSYSTEM": "1"}
+        self.env |= {"RUNNER_TEMP": str(folder), "GATE": "gate.yaml"}
+        for name, script in (("seatrial", STAND_IN), ("sudo", '#!/bin/sh\nshift; exec "$@"')):
+            (folder / name).write_text(script)
+            (folder / name).chmod(0o755)
         self.git("init", "-q", "-b", "main", "origin")
 
     def git(self, *arguments):
@@ -48,7 +51,7 @@ class Project:
             applies = {
                 "": not self.failed,
                 "always()": True,
-                "github.ref_type == 'tag'": tag and not self.failed,
+                "github.ref_type == 'tag' && env.GATE != ''": tag and env["GATE"] and not self.failed,
             }
             if applies[condition]:
                 argv = ["bash", "-ec", script.replace(PROGRAM, str(self.folder / "seatrial"))]
@@ -77,3 +80,11 @@ def test_a_release_is_compared_with_the_previous_release(project):
 def test_a_baseline_that_cannot_be_fetched_fails_the_job(project):
     project.push("first", "v1")
     assert (project.job("main", is_offline=True), project.failed) == (None, True)
+
+
+def test_an_unedited_recipe_runs_the_standard_gate_and_pushes_nothing(project, tmp_path):
+    project.env |= project.recipe.variables
+    project.push("first", "v1")
+    assert not project.failed
+    assert (tmp_path / "job1/arguments").read_text().startswith("gate --network network.yaml --allow-exec ")
+    assert not (tmp_path / "origin/.git/refs/notes").exists()

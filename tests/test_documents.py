@@ -87,7 +87,7 @@ def test_ci_recipes_install_seatrial_with_pip_instead_of_from_a_checkout():
     github, gitlab = read_recipe("github"), read_recipe("gitlab")
     steps = github["jobs"]["gate"]["steps"]
     install = gitlab["gate"]["script"][0]
-    assert install.endswith('pip install -q "seatrial @ $SEATRIAL_SOURCE"')
+    assert install.endswith('pip install -q "seatrial[evm,grpc,kubernetes] @ $SEATRIAL_SOURCE"')
     assert install in [step.get("run") for step in steps]
 
 

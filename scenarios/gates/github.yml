@@ -1,15 +1,18 @@
 # A release gate for GitHub Actions. Copy this file to .github/workflows/gate.yml.
-# Set the CI variable SEATRIAL_SOURCE to git+URL@COMMIT, add a step that builds your node program, and
-# replace scenarios/gates/launch.yaml with your gate file. See docs/ci.md.
+# Set the CI variable SEATRIAL_SOURCE to git+URL@COMMIT, and add a step that builds your node program or image.
+# The job runs the standard gate on network.yaml. See docs/ci.md.
 #
-# The baseline is the Git note (refs/notes/gate) of the highest earlier v* tag. Skipped are tags of the tested
-# commit, pre-releases (v2.0-rc1), and tags without a note, such as refused releases.
+# With your own GATE, the baseline is the Git note (refs/notes/gate) of the highest earlier v* tag. Skipped are
+# tags of the tested commit, pre-releases (v2.0-rc1), and tags without a note, such as refused releases.
 # Artifacts are listed by name, because the rest of runs/ can hold keys.
 name: gate
 on:
   push: {branches: [main], tags: ["v*"]}
   workflow_dispatch:
 permissions: {contents: write}      # to push the note
+env:
+  NETWORK: network.yaml             # empty if the scenarios of your GATE name their networks
+  GATE: ""                          # your own gate file; empty for the standard gate
 jobs:
   gate:
     runs-on: ubuntu-24.04
@@ -17,10 +20,17 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
-      - run: python3 -m venv /tmp/venv && /tmp/venv/bin/pip install -q "seatrial @ $SEATRIAL_SOURCE"
+      - run: python3 -m venv /tmp/venv && /tmp/venv/bin/pip install -q "seatrial[evm,grpc,kubernetes] @ $SEATRIAL_SOURCE"
         env: {SEATRIAL_SOURCE: "${{ vars.SEATRIAL_SOURCE }}"}
-      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Run the gate against the previous release
+      - name: Connect to the cluster, if there is one
+        env: {CONTENT: "${{ secrets.KUBECONFIG }}"}
+        run: |
+          if [ -n "$CONTENT" ]; then
+            (umask 077; printf '%s\n' "$CONTENT" >"$RUNNER_TEMP/kubeconfig")
+            echo "KUBECONFIG=$RUNNER_TEMP/kubeconfig" >>"$GITHUB_ENV"
+          fi
+      # Build your node program or image here.
+      - name: Run the gate          # as root, which Docker networks and power loss need
         run: |
           git fetch -q origin '+refs/tags/*:refs/tags/*' '+refs/notes/gate*:refs/notes/gate*'
           BASELINE=none
@@ -28,15 +38,22 @@ jobs:
             case $tag in *-*) continue;; esac
             if git notes --ref=gate show "$tag^{commit}" >previous-gate.json 2>/dev/null; then BASELINE=previous-gate.json; break; fi
           done
-          /tmp/venv/bin/seatrial gate scenarios/gates/launch.yaml --baseline "$BASELINE" --jobs auto --junit runs/junit.xml --markdown "$GITHUB_STEP_SUMMARY"
+          sudo -E env "PATH=$PATH" sh -c 'echo $$ >"$RUNNER_TEMP/gate.pid"; exec "$@"' sh \
+            /tmp/venv/bin/seatrial gate ${GATE:+"$GATE" --baseline "$BASELINE"} ${NETWORK:+--network "$NETWORK"} \
+            --allow-exec --jobs auto --junit runs/junit.xml --markdown "$GITHUB_STEP_SUMMARY"
       - name: Store the release's baseline
-        if: github.ref_type == 'tag'
+        if: github.ref_type == 'tag' && env.GATE != ''
         run: |
           git fetch -q origin '+refs/notes/gate*:refs/notes/gate*'
           git -c user.name=gate -c user.email=gate@localhost notes --ref=gate add -f -F runs/*/gate.json HEAD
           git push -q origin refs/notes/gate
+      - name: Interrupt the gate    # the CI runner cannot signal a process of root
+        if: cancelled()
+        run: pid=$(cat "$RUNNER_TEMP/gate.pid") && sudo kill "$pid" && timeout 180 tail --pid="$pid" -f /dev/null
       - if: always()
-        run: mkdir -p runs && /tmp/venv/bin/seatrial heal runs
+        run: mkdir -p runs && sudo -E env "PATH=$PATH" /tmp/venv/bin/seatrial heal runs
+      - if: always()
+        run: sudo chown -R "$(id -u)" runs
       - if: always()
         uses: actions/upload-artifact@v4
         with:

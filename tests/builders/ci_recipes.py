@@ -21,6 +21,7 @@ class Recipe:
 
     steps: list[tuple[str, str]]
     patterns: list[str]
+    variables: dict[str, str]
 
     def upload(self, workspace: Path, to: Path) -> Path:
         """Copy the artifact; as in both CI systems, a folder that matches is taken whole."""
@@ -44,8 +45,11 @@ def recipes() -> dict[str, Recipe]:
         "gitlab": [*(("", s) for s in job["script"]), *(("always()", s) for s in job["after_script"])],
     }
     patterns = {"github": upload["with"]["path"].split(), "gitlab": job["artifacts"]["paths"]}
+    variables = {"github": github["env"], "gitlab": job["variables"]}
     return {
-        name: Recipe([step for step in found if re.search(f"{PROGRAM}|git ", step[1])], patterns[name])
+        name: Recipe(
+            [step for step in found if re.search(f"{PROGRAM}|git ", step[1])], patterns[name], variables[name]
+        )
         for name, found in scripts.items()
     }
 
