@@ -131,6 +131,10 @@ class Spec(NamedTuple):
     """The host command with which the node's platform stops it gracefully."""
     runner_stops: bool = False
     """Whether a graceful stop begins with the runner, which performs it or runs its hooks."""
+    stop_hooks_s: float = 0.0
+    """The longest time for the runner's hooks, if ``stop_s`` counts only from their end."""
+    success_codes: Sequence[int] = ()
+    """Further exit codes that the platform accepts from a stop; 128 + n for the signal n."""
     stop_signal: int | None = None
     stop_margin_s: float = 0.0
     """The time after ``stop_s`` in which SIGKILL is left to the platform. Its hook may take as long again."""
@@ -334,6 +338,8 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         stop_s=stop_s,
         stop=tuple(map(str, raw.get("stop") or ())),
         runner_stops=bool(raw.get("runner_stops")),
+        stop_hooks_s=0.0 if has_own_timeout else float(raw.get("stop_hooks_s") or 0),
+        success_codes=tuple(map(int, raw.get("success_codes") or ())),
         stop_signal=_stop_signal(raw),
         stop_margin_s=0.0 if has_own_timeout else stop_s + _PLATFORM_DELAY_S,
     )

@@ -87,8 +87,8 @@ class StopSettings(Values):
     """
     clean_codes: Annotated[list[Annotated[int, Field(ge=0, le=255)]], Field(min_length=1)] | None = None
     """Exit codes of a clean stop; any other is a crash. Death by signal n is 128 + n, so 143 for SIGTERM.
-    Default: 0 and the code of the stop signal. Format 1 accepts other codes too, with a caveat, unless they
-    show a fatal signal or a panic.
+    Default: 0, the code of the stop signal and a systemd unit's ``SuccessExitStatus``. Format 1 accepts other
+    codes too, with a caveat, unless they show a fatal signal or a panic.
     """
 
     @field_validator("timeout")

@@ -167,6 +167,7 @@ def test_a_restart_policy_does_not_shorten_a_kill_on_kubernetes(cluster, namespa
 def test_stops_under_systemd(systemd, tmp_path):  # noqa: F811
     counter.install(tmp_path)
     settings = {
+        "plain": "SuccessExitStatus=DATAERR SIGUSR1",
         "init": "KillMode=mixed",
         "hook": f"ExecStop={shlex.join(counter.hook(tmp_path))}",
         "sigint": "KillSignal=SIGINT",
@@ -194,9 +195,11 @@ def test_stops_under_systemd(systemd, tmp_path):  # noqa: F811
             {"group": name, "find": {"unit": name}, "addresses": [f"127.0.0.1{i}"], "ports": {"p2p": 7000}}
             for i, name in enumerate(IN_CONTAINERS)
         ]
-        assert (
-            verdict_of(tmp_path, {"driver": "attach", "nodes": groups}, prefix=systemd)["verdict"] == "held"
-        )
+        verdict = verdict_of(tmp_path, {"driver": "attach", "nodes": groups}, prefix=systemd)
+        assert verdict["verdict"] == "held"
+        (journal,) = tmp_path.glob("runs/**/journal.jsonl")
+        events = map(json.loads, journal.read_text().splitlines())
+        assert [event["success_codes"] for event in events if "success_codes" in event] == [[65, 138]]
 
     by_platform = codes_after(lambda: call(*systemd, "systemctl", "stop", *IN_CONTAINERS))
     expected = {name: [str(code)] * 2 for name, code in IN_CONTAINERS.items()}

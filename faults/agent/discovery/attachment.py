@@ -13,7 +13,12 @@ from faults.agent.discovery.container_engines import is_name, look_up, stop_comm
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
 from faults.agent.discovery.restart_records import RestartRecord
-from faults.agent.discovery.supervisor_state import unit_commands, unit_property, unit_stop_s
+from faults.agent.discovery.supervisor_state import (
+    unit_commands,
+    unit_property,
+    unit_stop_s,
+    unit_success_codes,
+)
 from faults.agent.node_state import Node, Spec, read_spec
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
@@ -287,6 +292,7 @@ def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
         "stop_s": None if is_cut_short else own_s,
         "platform_stop_s": unit_s,
         "platform_stop_signal": unit_property(unit, "KillSignal"),
+        "success_codes": unit_success_codes(unit),
         "has_watchdog": (unit_stop_s(unit, "WatchdogUSec") or 0) > 0,
     }
 

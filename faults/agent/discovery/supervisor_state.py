@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import signal
 import subprocess
 from typing import NamedTuple
 
@@ -86,6 +87,13 @@ def unit_stop_s(unit: str, name: str = "TimeoutStopUSec") -> float | None:
     text = unit_property(unit, name)
     parts = re.findall(rf"\b(\d+(?:\.\d+)?)({'|'.join(_SECONDS)})\b", text)  # such as "1min 30s"
     return -1 if text == "infinity" else sum(float(number) * _SECONDS[name] for number, name in parts) or None
+
+
+def unit_success_codes(unit: str) -> list[int]:
+    """Return a unit's ``SuccessExitStatus``, with 128 + n for the signal n."""
+    signals = {one.name.removeprefix("SIG"): 128 + one for one in signal.Signals}
+    words = unit_property(unit, "SuccessExitStatus").split()  # such as "75 143 USR1"
+    return [code for word in words if (code := _parse_int(word) or signals.get(word))]
 
 
 def _parse_int(text: str) -> int | None:

@@ -66,6 +66,7 @@ class GracefulStop:
             signal_numbers=delivery.signal_numbers,
             timeout_s=node.spec.stop_s,
             limit_s=delivery.limit_s,
+            **({"success_codes": node.spec.success_codes} if node.spec.success_codes else {}),
         )
         if task.force_at > now() and not task.is_overruled:
             task.force_at = now() + delivery.limit_s  # the timeout counts from the signal
@@ -98,7 +99,11 @@ class GracefulStop:
         if code is None and -(main_code or 0) not in self._delivery.signal_numbers:
             code = main_code  # a wrapper that survives the signal passes the code on
         fields: dict[str, Any] = {"at": round(now(), 6), "took_s": round(took_s, 6), "code": code}
-        has_timed_out = self._delivery.by_platform and took_s >= self._node.spec.stop_s
+        delivery = self._delivery
+        if delivery.hooks_s:
+            delivery.end_hooks()
+            fields["limit_s"] = round(delivery.limit_s, 6)
+        has_timed_out = delivery.by_platform and took_s >= delivery.hooks_s + self._node.spec.stop_s
         killed = self._task.killed | ({program, self._roles.main} if has_timed_out else set())
         # A process that had just exited by itself may still have been sent SIGKILL.
         fields["forced"] = any(self._codes.get(pid, 0) in _KILLED for pid in killed)
@@ -116,9 +121,10 @@ class GracefulStop:
         candidates = [pid for pid in principals if codes[pid] != -signal.SIGKILL] or principals
         if self._delivery.by_platform or roles.main in roles.programs or not roles.servers:
             candidates.append(roles.main)
-        return next(
-            (pid for pid in candidates if codes[pid] not in (None, *self._usual_codes)), candidates[0]
-        )
+        unusual = [pid for pid in candidates if codes[pid] not in (None, *self._usual_codes)]
+        listed = self._node.spec.success_codes
+        accepted = {*listed, *(128 - code for code in listed if code > 128)}
+        return min(unusual, key=lambda pid: codes[pid] in accepted, default=candidates[0])
 
     def _report(self, fields: dict[str, Any], *, may_wait: bool) -> None:
         """Emit ``stopped``, with the panic that was logged since the signal."""

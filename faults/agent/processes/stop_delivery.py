@@ -48,10 +48,16 @@ class StopDelivery:
         self._has_platform_finished = False
         self.is_pending = False
         self.by_platform = bool(self._command) or self._awaits_runner
-        self.limit_s = spec.stop_s + spec.stop_margin_s * self.by_platform
+        self.hooks_s = spec.stop_hooks_s * self._awaits_runner
+        """The time before the timeout begins: the hooks' limit until they have ended, then their duration."""
         # Kubernetes does not report an image's STOPSIGNAL, and an upgrade may have changed it.
         is_unknown = self.by_platform and (spec.supervised or node.version != spec.version)
         self.signal_numbers = sorted(map(int, {self._signum, *(_IMAGE_SIGNALS if is_unknown else ())}))
+
+    @property
+    def limit_s(self) -> float:
+        """The time from the start of the stop until the agent sends SIGKILL."""
+        return self.hooks_s + self._node.spec.stop_s + self._node.spec.stop_margin_s * self.by_platform
 
     def begin(self) -> None:
         """Hand the stop to its first performer."""
@@ -66,8 +72,15 @@ class StopDelivery:
         if not self._awaits_runner or pid != self._roles.main or pid in self._codes or self._task.killed:
             return False
         self._awaits_runner = False
+        if self.hooks_s:
+            self.end_hooks()
+            self._task.force_at = min(self._task.force_at, self._began + self.limit_s)
         self._take_over()
         return True
+
+    def end_hooks(self) -> None:
+        """Let the timeout begin now, unless it has begun."""
+        self.hooks_s = min(self.hooks_s, now() - self._began)
 
     def _take_over(self) -> None:
         if not self._command:
@@ -95,7 +108,8 @@ class StopDelivery:
         self._enforce_timeout()
 
     def _enforce_timeout(self) -> None:
-        deadline = max(self._began + self._node.spec.stop_s, now() + _AFTER_HOOK_S)
+        self.end_hooks()
+        deadline = max(self._began + self.hooks_s + self._node.spec.stop_s, now() + _AFTER_HOOK_S)
         self._task.force_at = min(self._task.force_at, deadline)
 
     def signals(self, members: Sequence[Member]) -> Mapping[int, int]:

@@ -47,6 +47,7 @@ class Stop:
     limit_s: float = 0.0
     """The longest that it can take, with the platform's hooks."""
     is_strict: bool = False
+    success_codes: Sequence[int] = ()
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Stop:
@@ -60,6 +61,7 @@ class Stop:
             signal_numbers=event.get("signal_numbers", [GRACEFUL.get(event["signal"], 0)]),
             limit_s=event.get("limit_s", event["timeout_s"]),
             is_strict=event.get("strict", False),
+            success_codes=event.get("success_codes", ()),
         )
 
     def finish(self, event: Mapping[str, Any]) -> None:
@@ -67,7 +69,7 @@ class Stop:
         self.end, self.forced = float(event["t"]), event["forced"]
         self.code = self.code if event["code"] is None else event["code"]
         self.interrupted, self.others = event.get("interrupted", False), event.get("others", ())
-        self.text = event.get("text")
+        self.text, self.limit_s = event.get("text"), event.get("limit_s", self.limit_s)
 
     @property
     def _usual_codes(self) -> tuple[int, ...]:
@@ -76,7 +78,7 @@ class Stop:
     @property
     def unusual_exit(self) -> tuple[str, int] | None:
         """A process whose exit code neither the signal nor ``clean_codes`` explains, as in ``failure``."""
-        explained = (None, _KILLED, *self._usual_codes, *(self.clean_codes or ()))
+        explained = (None, _KILLED, *self._usual_codes, *(self.clean_codes or self.success_codes))
         exits: Sequence[Sequence[Any]] = (("", self.code), *self.others)
         return next(((name, code) for name, code in exits if _shell_code(code) not in explained), None)
 
@@ -94,7 +96,8 @@ class Stop:
                 return program, code
         if "panicked at" in (self.text or ""):  # in Rust, only a panic of the main thread sets the exit code
             return "", self.code
-        clean_codes = self.clean_codes or (self._usual_codes if self.is_strict else None)
+        defaults = (*self._usual_codes, *self.success_codes)
+        clean_codes = self.clean_codes or (defaults if self.is_strict else None)
         is_listed = clean_codes is None or _shell_code(self.code) in (None, *clean_codes)
         return None if is_listed or self.forced else ("", self.code)
 
@@ -111,6 +114,8 @@ class Stop:
             return "interrupted"
         if self.clean_codes is not None:
             return "unknown" if self.code is None else "clean"
+        if self.code in self.success_codes and self.text is not None:
+            return "clean"
         return "unknown" if self.code == _GO_PANIC else "clean"  # the panic may be in another file
 
     def forced_text(self, zero: float) -> str:

@@ -262,9 +262,10 @@ class ComposeBackend(Backend):
         """Start a node's container with Compose."""
         self._project.start(self._nodes[node].name, meanwhile)
 
-    def has_stop_hooks(self, node: str) -> bool:
-        """Return whether the node's service has ``pre_stop`` hooks."""
-        return bool(self._model["services"][self._nodes[node].labels[SERVICE]].get("pre_stop"))
+    def stop_hooks_s(self, node: str) -> float:
+        """Return how long the node's ``pre_stop`` hooks may take; 0 if it has none."""
+        hooks = self._model["services"][self._nodes[node].labels[SERVICE]].get("pre_stop") or ()
+        return len(hooks) * self.deploy.within.seconds()
 
     def run_stop_hooks(self, node: str, meanwhile: Meanwhile) -> None:
         """Run a node's ``pre_stop`` hooks. Raises NetworkError."""

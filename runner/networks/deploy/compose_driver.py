@@ -34,8 +34,8 @@ class Starter(Protocol):
     def needs_every_start(self, node: str) -> bool:
         """Return whether Compose must also perform the node's starts after the first."""
 
-    def has_stop_hooks(self, node: str) -> bool:
-        """Return whether the node's service has ``pre_stop`` hooks."""
+    def stop_hooks_s(self, node: str) -> float:
+        """Return how long the node's ``pre_stop`` hooks may take; 0 if it has none."""
 
     def run_stop_hooks(self, node: str, meanwhile: Meanwhile) -> None:
         """Run a node's ``pre_stop`` hooks. Raises NetworkError."""
@@ -82,10 +82,12 @@ class ComposeDriver(DockerDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for its agent, including which of its starts the runner performs."""
         starts = "all" if self._starter.needs_every_start(node.name) else "first"
+        hooks_s = self._starter.stop_hooks_s(node.name)
         return {
             **super()._described(node),
             "runner_starts": starts,
-            "runner_stops": self._starter.has_stop_hooks(node.name),
+            "runner_stops": hooks_s > 0,
+            "stop_hooks_s": hooks_s,
         }
 
     def _on_sidecar_stop(self, sidecar: Container) -> None:

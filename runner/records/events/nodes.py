@@ -49,6 +49,8 @@ class StoppingEvent(FromHost):
     signal: str
     timeout_s: float
     clean_codes: NotRequired[Sequence[int]]
+    success_codes: NotRequired[Sequence[int]]
+    """A systemd unit's ``SuccessExitStatus``. ``clean_codes`` overrides it."""
     signal_numbers: NotRequired[Sequence[int]]
     """The signal that the node gets for the fault's ``signal``; several if its platform does not say."""
     limit_s: NotRequired[float]
@@ -62,6 +64,8 @@ class StoppedEvent(FromHost):
 
     event: NotRequired[Literal["stopped"]]
     node: str
+    limit_s: NotRequired[float]
+    """Replaces that of ``stopping``, now that the duration of the Compose hooks is known."""
     took_s: float
     code: int | None
     """That of the node's program, which may run under a wrapper script."""

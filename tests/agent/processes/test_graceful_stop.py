@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import time
 
 import pytest
 
@@ -72,3 +73,17 @@ def test_a_panic_is_found_before_a_long_dump(agent, tmp_path, redirection):
     )
     script = f'exec {sys.executable} -c "{wait}; os.write(2, {dump}); os._exit(2)" {redirection}'
     assert stop(agent, tmp_path, "sh", "-c", script)["text"] == "panic: closed"
+
+
+@pytest.mark.parametrize(("trap", "hook_s", "forced"), [("-", 0.5, False), ("''", 0, True)])
+def test_the_timeout_begins_after_compose_hooks(agent, tmp_path, trap, hook_s, forced):
+    settings = {"cwd": str(tmp_path), "runner_stops": True, "stop_hooks_s": 300, "platform_stop_s": 0.1}
+    running(agent, node("a", "sh", "-c", f"trap {trap} TERM; : > ready; exec sleep 1000", **settings))
+    assert wait_for((tmp_path / "ready").exists)
+    agent.change(1, {"status": {"a": {"is": "down", "signal": "term"}}})
+    pid = agent.event("stop_due", node="a")["pid"]
+    time.sleep(hook_s)
+    assert agent.ask("resume_stop", node="a", pid=pid)["running"]
+    stopped = agent.event("stopped", node="a")
+    assert stopped["forced"] == forced
+    assert hook_s + 5.2 < stopped["limit_s"] < 300 < agent.event("stopping", node="a")["limit_s"]

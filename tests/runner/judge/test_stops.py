@@ -45,7 +45,13 @@ def result(journal, expectation):
 
 
 ONLY_0 = {"stopping": {"clean_codes": [0]}}
+UNIT = {"strict": True, "success_codes": [2, 75, 138, 139]}
 ENDINGS = [
+    *(({"code": code, "text": "", "stopping": UNIT}, "clean") for code in (0, -15, 2, 75, -10)),
+    *(({"code": code, "stopping": UNIT}, "crashed") for code in (1, -11)),
+    ({"code": 2, "stopping": UNIT}, "unknown"),
+    ({"code": 75, "text": PANIC, "stopping": UNIT}, "crashed"),
+    ({"code": 75, "stopping": {**UNIT, "clean_codes": [0]}}, "crashed"),
     *(({"code": code, "text": ""}, "clean") for code in (0, 1, 130, 143, 255, -15, None)),
     ({"code": 2, "text": ""}, "unknown"),
     *(({"code": code, "stopping": {"strict": True}}, "clean") for code in (0, 143, -15)),
