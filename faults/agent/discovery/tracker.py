@@ -181,11 +181,11 @@ class NodeTracker:
         if self._attached.update_sharing() or any(change.moved for change in changes.values()):
             self._timeline.follow_locations()
             self.moved()
-        members = self._nodes.members(nodes)
+        listed_at, members = now(), self._nodes.members(nodes)
         shared_members_before = self._shared_namespace_members(nodes)
         for node in nodes:
             self._check_processes(node, members[node.name], changes.get(node.name))
-            self._checked_at[node.name] = now()
+            self._checked_at[node.name] = listed_at
         if self._shared_namespace_members(nodes) != shared_members_before:
             self.moved()
 
@@ -307,9 +307,7 @@ class NodeTracker:
         was_running = not had_no_processes and node.ended_at is None
         if reason is None and was_running and not is_faulted:
             return  # a new process of a running, unfaulted node needs neither faults nor an event
-        self._apply(
-            node, external_members, reason or "a new process appeared", moved=moved, is_faulted=is_faulted
-        )
+        self._apply(node, external_members, reason, moved=moved, is_faulted=is_faulted)
 
     def _update_main(self, node: Node, main: Member | None) -> None:
         """Watch the node's main process for its exit, and remember what is needed to restart it.
@@ -367,7 +365,7 @@ class NodeTracker:
                     os.killpg(member.pid, signal.SIGKILL)
 
     def _apply(
-        self, node: Node, new_members: list[Member], reason: str, *, moved: bool, is_faulted: bool
+        self, node: Node, new_members: list[Member], reason: str | None, *, moved: bool, is_faulted: bool
     ) -> None:
         """Apply a node's active faults to its new processes or namespace, then report its location.
 
@@ -378,7 +376,9 @@ class NodeTracker:
         polled_at = self._checked_at.get(node.name)
         start_times = [start_time(member) for member in new_members]
         unfaulted_since = min(start_times, default=polled_at or now())
-        if moved and polled_at:  # a move cannot predate the last poll, even if the process is older
+        # Neither a move nor a container's new program predates the last poll, even if the process does:
+        # it may have been ``runc init`` for seconds.
+        if polled_at and (moved or (reason is None and _location(node).contained)):
             unfaulted_since = max(polled_at, unfaulted_since)
         # Some of the steps below finish later, and the event must wait for all of them. ``pending`` counts
         # the unfinished steps. It starts at 1 for this method itself, which finishes on its last line.
@@ -389,7 +389,7 @@ class NodeTracker:
             pending -= 1
             if not pending:
                 unfaulted_s = max(0.0, now() - unfaulted_since) if is_faulted else 0.0
-                self._emit_location(node, reason, unfaulted_s)
+                self._emit_location(node, reason or "a new process appeared", unfaulted_s)
 
         # Kill or pause the new processes, unless the node is already being signalled or started.
         is_busy = node.task is not None or node.starting

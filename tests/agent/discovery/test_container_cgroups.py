@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from faults.agent.discovery.container_cgroups import CONTAINER, container_processes
+from faults.agent.discovery.container_cgroups import CONTAINER, cgroup_path, container_processes
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import Description, NotFound, find
 from faults.agent.processes.members import ExcludedProcesses
@@ -146,6 +146,21 @@ def test_kill_pause_and_skew_do_not_affect_the_sandbox_process(agent: FoundAgent
         finally:
             aside.kill()
             aside.wait()
+
+
+@pytest.mark.root
+def test_the_time_as_runc_init_is_no_escape_from_a_fault(agent: FoundAgent) -> None:
+    with FakeContainers(1) as network:
+        agent.ask("attach", nodes=described(network))
+        agent.change(1, {"status": {"n1": {"is": "paused"}}})
+        agent.event("paused", node="n1")
+        join = f"echo $$ > {cgroup_path(CONTAINER, network.ids['n1'])}/cgroup.procs"
+        script = f"printf 'runc:[2:INIT]' > /proc/$$/comm; {join}; read -t 1.5; exec sleep 100"
+        with subprocess.Popen(["bash", "-c", script], stdin=subprocess.PIPE, start_new_session=True) as init:
+            try:
+                assert 0 < agent.event("place", why="a new process appeared")["leaked_s"] < 1.4
+            finally:
+                init.kill()
 
 
 def observed_states(agent: FoundAgent) -> dict[str, str]:
