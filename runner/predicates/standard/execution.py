@@ -54,6 +54,8 @@ class SameExecution(Predicate):
         best = differences[0]
         transaction = best.second.transaction or _transaction_like(best.second, executions)
         text = f"{_subject(best)} differs" + (f" in transaction {transaction}" if transaction else "")
+        if best.first.transaction not in ("", transaction):
+            text += f", which repeats {best.first.transaction}"
         sides = sorted((best.first, best.second), key=lambda one: bool(executions.version(one)))
         seen = [Observation((one.node,), self._result(one, best.operation, executions)) for one in sides]
         others = _listed([one for one in differences if one.operation not in (best.operation, GAS_USED)])
