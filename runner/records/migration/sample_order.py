@@ -18,7 +18,7 @@ def in_order(events: Iterable[_Record]) -> Iterator[_Record]:
 
 
 def _is_numbered(event: _Record) -> bool:
-    return event.get("event") == "sample" and isinstance(event.get("n"), int)
+    return isinstance(event, dict) and event.get("event") == "sample" and isinstance(event.get("n"), int)
 
 
 def _by_number(events: Iterable[_Record]) -> Iterator[_Record]:

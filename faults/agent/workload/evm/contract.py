@@ -16,6 +16,8 @@ from faults.agent.workload.evm.assembler import assemble
 from faults.agent.workload.evm.operations import (
     CONSTRUCTOR,
     CREATION,
+    LIBRARY,
+    LIBRARY_SLOT,
     REVERTING,
     ROUTINES,
     SUITES,
@@ -78,17 +80,20 @@ def contract() -> Contract:
     names = {code: f"operation_{n}" for n, code in enumerate(codes)}
     bodies = "".join(f"label({name})\n{code}\nJUMP(done)\n" for code, name in names.items())
     runtime, labels = assemble(_DISPATCHER + ROUTINES + bodies, _VARIABLES)
-    size = len(runtime)
-    constructor, _ = assemble(
-        f"{CONSTRUCTOR}; CODECOPY(0, ADD(end, 1), {size}); RETURN(0, {size}); label(end)"
-    )
+    library = _deployment("0", LIBRARY)
+    creation = f"SSTORE({LIBRARY_SLOT}, CREATE(0, {len(runtime)}, {len(library)}))"
+    deployment = _deployment(f"{CONSTRUCTOR}; {creation}", runtime, library)
     inputs = {
         name: "0x" + "".join(f"{labels[names[one.code]]:04x}{one.gas // 1000:04x}" for one in suite.values())
         for name, suite in _OPERATIONS.items()
     }
-    return Contract(
-        "0x" + (constructor + runtime).hex(), inputs | {CREATION: "0x" + assemble(_CREATED)[0].hex()}
-    )
+    return Contract("0x" + deployment.hex(), inputs | {CREATION: "0x" + assemble(_CREATED)[0].hex()})
+
+
+def _deployment(set_up: str, runtime: bytes, data: bytes = b"") -> bytes:
+    """Return code that runs ``set_up`` with ``runtime`` and ``data`` in memory, and installs the former."""
+    copy = f"CODECOPY(0, ADD(end, 1), {len(runtime + data)})"
+    return assemble(f"{copy}; {set_up}; RETURN(0, {len(runtime)}); label(end)")[0] + runtime + data
 
 
 def input_of(suite: str, prefix: str, unique: str) -> str:
@@ -140,9 +145,7 @@ def read_receipt(suite: str, to: str, receipt: Mapping[str, Any]) -> tuple[Resul
         )
         for log in receipt["logs"] or ()
     ]
-    own = [
-        (topics, data) for address, topics, data in logs if address == to.lower()
-    ]  # some chains add others
+    own = [(topics, data) for address, topics, data in logs if address == to.lower()]  # chains add others
     results = read_output(suite, own[-1][1]) if own else {}
     listed = [
         f"{(len(data) - 2) // 2} bytes and {len(topics)} topics ({digest((topics, data))[:6]})"

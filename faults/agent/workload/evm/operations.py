@@ -86,6 +86,35 @@ def _precompile(address: int, size: int, setup: str, gas: int = 20_000, *, valid
 
 CONSTRUCTOR = "SSTORE(0, 8); SSTORE(1, 5); SSTORE(2, 5); SSTORE(3, 1); SSTORE(8, 77)"
 """Slot 0 points to the only later slot that is set. Slots 1 and 2 always return to 5. Slot 3 counts up."""
+LIBRARY_SLOT = 5
+_ASKS_CALLER = "CALLDATACOPY(0, 0, 96); MSTORE(0, CALLER); {}0, 96, 0, 32); JUMP(done, MLOAD(0))"
+LIBRARY, _LIBRARY_LABELS = assemble(f"""
+JUMP(CALLDATALOAD(0), 0)
+label(identify); MSTORE(0); ADD(EQ(MLOAD(0), CALLDATALOAD(32)), MUL(2, EQ(MLOAD(0), CALLDATALOAD(64))))
+label(done); MSTORE(0); RETURN(0, 32)
+label(ADDRESS); JUMP(identify, ADDRESS())
+label(CALLER); JUMP(identify, CALLER())
+label(CODECOPY); CODECOPY(0, 0, 9); JUMP(done, ADD(MLOAD(0), CODESIZE()))
+label(SELFBALANCE); JUMP(done, EQ(SELFBALANCE(), BALANCE(ADDRESS())))
+label(SLOAD); JUMP(done, SLOAD(1))
+label(SSTORE); SLOAD(3); SSTORE(3, ADD(SLOAD(3), 1)); JUMP(done, SUB(SLOAD(3)))
+label(TLOAD); TSTORE(3, ADD(TLOAD(3), NOT(SLOAD(1)))); JUMP(done, TLOAD(3))
+label(LOG1); LOG1(0, 1, 7); JUMP(done)
+label(CALL); {_ASKS_CALLER.format("CALL(GAS(), CALLDATALOAD(64), 0, ")}
+label(DELEGATECALL); {_ASKS_CALLER.format("DELEGATECALL(GAS(), CALLDATALOAD(64), ")}
+label(CREATE); {_create("MSTORE(0, CALLER()); REVERT(0, 32)")}; RETURNDATACOPY(0, 0, 32)
+JUMP(identify, MLOAD(0))
+""")
+"""A second contract, without which the caller, the code and the state would always have one address.
+
+Its input is a label and the addresses of both contracts. It returns those as 1 and 2.
+"""
+_KINDS_OF_CALL = {"CALL": "0, ", "CALLCODE": "0, ", "DELEGATECALL": ""}
+_LIBRARY_CALLS = "\n".join(
+    f"label(library_{name}); MSTORE(0); {_words('ADDRESS()', f'SLOAD({LIBRARY_SLOT})', at=32)}"
+    f"{name}(GAS(), MLOAD(64), {value}0, 96, 96, 32); JUMP(done, ADD(MUL(2, MLOAD(96))))"
+    for name, value in _KINDS_OF_CALL.items()
+)
 ROUTINES = f"""
 label(all_pairs)
 operation = DUP1()
@@ -116,6 +145,7 @@ label(pays); JUMP(done, CALL(0, 4, 1, 0, 0, 0, 0))
 label(creates); CREATE(0, 0, 0); JUMP(done, 2)
 label(reverts); SSTORE(1, 0); LOG1(0, 1, 9); MSTORE(0, 42); REVERT(0, 32)
 label(reverts_transient); TSTORE(2, 9); REVERT(0, 0)
+{_LIBRARY_CALLS}
 """
 
 _ARITHMETIC = ("ADD", "MUL", "SUB", "DIV", "SDIV", "MOD", "SMOD", "ADDMOD", "MULMOD", "EXP", "SIGNEXTEND")
@@ -149,6 +179,7 @@ _MEMORY: dict[str, Operation | str] = {
     "MLOAD": "MSTORE(0, 7); MLOAD(0)",
     "MSTORE8": "MSTORE8(30, 0x1234); MLOAD(0)",
     "memory expansion": "MLOAD(40001); MSIZE()",
+    "memory expansion in steps": "MLOAD(9000); MLOAD(100); MLOAD(9001); MLOAD(20000)",
     "KECCAK256": "XOR(KECCAK256(0, 0), KECCAK256(3, 137))",
     "CALLDATACOPY": f"{_FULL}CALLDATACOPY(1, 50, 33); MLOAD(8)",
     "CODECOPY": f"{_FULL}CODECOPY(1, SUB(CODESIZE(), 9), 33); MLOAD(3)",
@@ -185,6 +216,17 @@ _CALLS: dict[str, Operation | str] = {
     "ADD(RETURNDATASIZE())",
     "RETURNDATACOPY": f"{_call('CALL', 'context')}; RETURNDATACOPY(96, 1, 31); MLOAD(96)",
     "RETURN of less than expected": f"{_FULL}CALL(9000, 4, 0, 64, 3, 0, 32); MLOAD(0)",
+}
+_IN_LIBRARY = {
+    f"{name} under {kind}": Operation(
+        f"JUMP(library_{kind}, {_LIBRARY_LABELS[name]})", 40_000 if name == "CREATE" else 12_000
+    )
+    for kind, further in (
+        ("CALL", ("DELEGATECALL", "TLOAD")),
+        ("CALLCODE", ()),
+        ("DELEGATECALL", ("CODECOPY", "SELFBALANCE", "SSTORE", "TLOAD", "CALL", "CREATE")),
+    )
+    for name in ("ADDRESS", "CALLER", "SLOAD", "LOG1", *further)
 }
 _FAILURES: dict[str, Operation | str] = {
     "REVERT": f"{_call('CALL', 'reverts')}; ADD(MUL(256, SLOAD(1)))",
@@ -253,12 +295,12 @@ _PRECOMPILES: dict[str, Operation | str] = {
 _NEW_PRECOMPILES: dict[str, Operation | str] = {
     "KZG": _precompile(10, 192, f"{_words(ZERO_BLOB_HASH, 7)}MSTORE8(96, 192); MSTORE8(144, 192); ", 60_000),
     "BLS12_MAP_FP_TO_G1": _precompile(16, 64, _words(0, 5)),
-    "BLS12_MAP_FP2_TO_G2": _precompile(17, 128, _words(0, 5), 30_000, valid=False),
-    "BLS12_G1ADD": _precompile(11, 256, f"{_G1}CALL(GAS(), 4, 0, 0, 128, 128, 128); ", valid=False),
-    "BLS12_G1MSM": _precompile(12, 160, f"{_G1}MSTORE(128, NOT(0)); ", 30_000, valid=False),
-    "BLS12_G2ADD": _precompile(13, 512, f"{_G2}CALL(GAS(), 4, 0, 0, 256, 256, 256); ", 30_000, valid=False),
-    "BLS12_G2MSM": _precompile(14, 288, f"{_G2}MSTORE(256, 7); ", 60_000, valid=False),
-    "BLS12_PAIRING_CHECK": _precompile(15, 384, _G1, 90_000, valid=False),
+    "BLS12_MAP_FP2_TO_G2": _precompile(17, 128, _words(0, 5), 30_000),
+    "BLS12_G1ADD": _precompile(11, 256, f"{_G1}CALL(GAS(), 4, 0, 0, 128, 128, 128); "),
+    "BLS12_G1MSM": _precompile(12, 160, f"{_G1}MSTORE(128, NOT(0)); ", 30_000),
+    "BLS12_G2ADD": _precompile(13, 512, f"{_G2}CALL(GAS(), 4, 0, 0, 256, 256, 256); ", 30_000),
+    "BLS12_G2MSM": _precompile(14, 288, f"{_G2}MSTORE(256, 7); ", 60_000),
+    "BLS12_PAIRING_CHECK": _precompile(15, 384, _G1, 90_000),
     "P256VERIFY": _precompile(256, 160, _words(1, _P256_X, _P256_X + 1, _P256_X, _P256_Y)),
 }
 _ENVIRONMENT = {
@@ -300,6 +342,7 @@ SUITES: Mapping[str, Suite] = {
     REVERTING: Suite(100_000, {"more gas than there is": Operation("0", 65_000_000)}),
     "creation": Suite(550_000, _CREATION),
     CREATION: Suite(200_000, {}),
+    "calls of another contract": Suite(200_000, _IN_LIBRARY),
     "precompiles": Suite(520_000, _PRECOMPILES),
     "set-code transaction": Suite(200_000, _OF_TYPES, SET_CODE),
     "new precompiles": Suite(380_000, _NEW_PRECOMPILES),

@@ -116,3 +116,22 @@ def test_the_first_operation_that_differs_names_a_repriced_opcode(monkeypatch, n
         if text != before[suite][operation] and operation not in (contract.OVERHEAD, contract.GAS_USED)
     )
     assert {name, name.rstrip("0123456789")} & set(first.split())
+
+
+@pytest.mark.parametrize(
+    "name", ["ADDRESS", "SELFBALANCE", "SLOAD", "SSTORE", "TLOAD", "TSTORE", "LOG1", "CALL", "CREATE"]
+)
+def test_an_opcode_that_acts_on_the_account_of_its_code_changes_a_result(monkeypatch, name):
+    suite, broken = "calls of another contract", Machine(PragueVM)
+    before, opcodes = usual(suite), broken.vm.state.computation_class.opcodes
+    original = opcodes[OPCODES[name]]
+
+    def confused(computation):
+        with monkeypatch.context() as patch:
+            patch.setattr(computation.msg, "_storage_address", computation.msg.code_address or None)
+            original(computation=computation)
+
+    confused.mnemonic = name
+    assert broken.results(suite) == before
+    monkeypatch.setitem(opcodes, OPCODES[name], confused)
+    assert broken.results(suite) != before
