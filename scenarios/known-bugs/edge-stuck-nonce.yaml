@@ -3,7 +3,7 @@ name: edge-stuck-nonce
 about: Cut a Polygon Edge validator off until its connections close. Its clients' accounts then stay stuck.
 network:
   driver: local
-  needs: {polygon-edge: "build release 1.3.2 so that it dials its boot nodes despite --no-discover"}
+  needs: {polygon-edge: "build release 1.3.2 with Go 1.20, so that it dials its boot nodes despite --no-discover"}
   quorum: 2/3
   setup:
     - {of: validators, run: [polygon-edge, secrets, init, --insecure, --data-dir, $data]}

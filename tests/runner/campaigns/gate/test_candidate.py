@@ -62,6 +62,13 @@ def occurrences(scenario, seed):
     return sorted(plan.occurrences, key=lambda one: one.start_s)
 
 
+@pytest.mark.parametrize(("keys", "runs_contracts"), [({}, True), ({"contracts": False}, False)])
+def test_an_evm_workload_runs_contracts_by_default(tmp_path, keys, runs_contracts):
+    workload = {"send": {"use": "evm", "key": {"env": "KEY"}}, "rate": "4/s", **keys}
+    loaded = read(tmp_path, only(tmp_path, "upgrade"), observe="evm", workload=workload)
+    assert {one.workload[0].contracts for one in loaded.scenarios.values()} == {runs_contracts}
+
+
 def generated_groups(rng):
     groups = [{"group": "voters", "names": "v", "count": rng.choice([4, 5, 7]), "run": ["old", "$data"]}]
     for name in rng.sample(["full", "boot"], rng.randrange(3)):
