@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from runner.judge.verdict.outcome import unproved_reason
+from runner.judge.verdict.outcome import LET_FINISH, UNMET, unproved_reason
 from runner.records.verdict import FaultVerdict
 from runner.reports.digest.model import Detail, Item, Mark, Record
 from runner.reports.digest.passes import MAX_NAMED
@@ -43,17 +43,31 @@ def unknown_item(rows: Sequence[Record]) -> Item:
 
 
 def inconclusive_items(verdict: Record) -> list[Item]:
-    """Describe why a run is inconclusive: the first cause with the remedies, then the next causes."""
+    """Describe why a run is inconclusive: the first cause with its remedy, then the next causes."""
     by_reason: dict[str, list[Record]] = {}
     for row in sorted(_unknown(verdict), key=lambda row: not row.get("hints")):
         by_reason.setdefault(row["reason"], []).append(row)
     problems, groups = run_problems(verdict), list(by_reason.values())
-    # After an early end, most results are unknown only because of it.
-    shown = 0 if problems and "early_end" in verdict.get("gaps", ()) else max(0, MAX_GAPS - len(problems))
-    items = [*first_of(problems), *map(unknown_item, groups[:shown])]
-    if items and (remedies := verdict.get("remedies", ())[:1]):
+    remedies = verdict.get("remedies", ())[:1]
+    if problems and "early_end" in verdict.get("gaps", ()):
+        # Most results are unknown only because of the early end. A missed recovery may have caused it.
+        shown = [rows for rows in groups if UNMET in remedies and _is_excused_recovery(rows[0])][:1]
+        items = [*map(unknown_item, shown), *first_of(problems)]
+        leading = shown
+    else:
+        shown = groups[: max(0, MAX_GAPS - len(problems))]
+        items = [*first_of(problems), *map(unknown_item, shown)]
+        leading = [] if problems else shown[:1]
+    remedies = [rows[0]["remedy"] for rows in leading if rows[0].get("remedy")] or remedies
+    if items and remedies:
         items[0] = replace(items[0], details=[*items[0].details, Detail("to fix", remedies)])
-    return [*items, *undecided(verdict, [row for rows in groups[shown:] for row in rows])]
+    return [*items, *undecided(verdict, [row for rows in groups if rows not in shown for row in rows])]
+
+
+def _is_excused_recovery(row: Record) -> bool:
+    return (
+        row["phase"] == "after" and bool(row.get("nodes")) and LET_FINISH not in row.get("remedy", LET_FINISH)
+    )
 
 
 def first_of(problems: Sequence[Item], limit: int = MAX_GAPS) -> list[Item]:
