@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from runner.judge.excuses import forced_stops
+from runner.judge.excuses import forced_stops, host_stalls
 from runner.judge.state import failed_commands
 from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.containers import REMEDIES
@@ -29,6 +29,8 @@ _END_REASONS = {
     "killed": "the runner exited in the middle of the run",
     "lease": "the agent's lease expired",
 }
+STARVED_SHARE = 0.25
+"""A host that withheld this much of the time may be why the steady state was missed."""
 LET_FINISH = "repeat the run and let it finish"
 UNMET = "check in the nodes' logs why the condition was not met, or allow it more time"
 _CUT_SHORT = "remove the cause of the early end and repeat the run"
@@ -204,7 +206,9 @@ def remedies(
     condition: the reason why it could not be evaluated, or an empty string.
     """
     if index.end and index.end.get("remedy") and not (index.left_behind or containers):
-        return (index.end["remedy"],)
+        lost_s = host_stalls.HostStalls.of(index).lost_s(0.0, index.last_t) if index.zero is None else 0.0
+        was_starved = lost_s > STARVED_SHARE * index.last_t
+        return (f"{host_stalls.REMEDY}; otherwise " * was_starved + index.end["remedy"],)
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
     # ``index.zero`` is set once the timeline has begun, and ``index.closed`` is the end of observation.
     timeline_was_cut_short = abnormal_end(index) and index.zero

@@ -9,6 +9,7 @@ from statistics import fmean, pstdev
 import pytest
 import yaml
 
+from runner.judge.excuses import host_stalls
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.observed.block_interval import IntervalEstimator
@@ -93,6 +94,14 @@ def test_a_chain_that_outruns_its_polls(monkeypatch, rate, lead, every_s, by_hei
     world = World(NODES, lambda t, node: chain(rate * t + lead * (node == "n1" and t % 1 < 0.5)))
     watch, status = settled(world, until=20, observe=[QUERY, *[lookup] * by_height])
     assert (status.reached, bool(watch.obstacles())) == (True, is_obstacle)
+
+
+@pytest.mark.parametrize(("lost_s", "remedy"), [(1, "waive"), (9, host_stalls.REMEDY)])
+def test_a_starved_host_is_blamed_before_a_waiver_is_suggested(lost_s, remedy):
+    journal = Journal(World(NODES), 20, zero=None, why="abort")
+    *events, end = journal.add("host_stall", 18, to=18, lost_s=lost_s, cause="cpu", **{"from": 2}).events()
+    (given,) = judge(load(document()).scenario, [*events, end | {"remedy": "waive"}]).remedies
+    assert given.startswith(remedy)
 
 
 @pytest.mark.parametrize("is_gate", [False, True])
