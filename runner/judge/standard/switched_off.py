@@ -61,7 +61,9 @@ def _unmet(check: Predicate, fact: str, scenario: Scenario, index: JournalIndex)
         return "" if may_rest else "the chain did not grow"
     if check.name == "serves" and (load := index.loads.get(vars(check)["load"])):
         owing = (node for group in network.groups for node in _owing(check, group) if node in load.streams)
-        requests = {node: tally([(load.streams[node], load.started_at, index.start)]) for node in owing}
+        requests = {
+            node: tally([(load.streams[node], load.started_at, index.zero or index.last_t)]) for node in owing
+        }
         if read_only := [node for node, own in requests.items() if own.rejected and not own.acknowledged]:
             return f"{names(read_only)} rejected every request"
     return ""

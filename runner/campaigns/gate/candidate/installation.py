@@ -12,6 +12,7 @@ from dataclasses import replace
 from typing import Any
 
 from faults.fields import as_list
+from faults.quorum import tolerated
 from runner.campaigns.gate.candidate.adaptations import ADAPTATIONS, Adaptation
 from runner.campaigns.gate.candidate.draft import (
     SINGLE_NODE,
@@ -49,6 +50,8 @@ def on_candidate(
         draft.steps = [step for step in draft.steps if _ON_LINKS.isdisjoint(step)]
         if not draft.steps:
             raise Unsupported(SINGLE_NODE)
+    for step in draft.steps:
+        _require_enough_nodes(draft, step)
     has_upgrade = UPGRADE in draft.steps[0]
     for name in adapt:
         ADAPTATIONS[name](draft)
@@ -92,6 +95,17 @@ def _require_support(draft: Draft, name: str) -> None:
             raise Unsupported(protocol.skip[name])
     if UPGRADE in draft.steps[0] and not draft.candidate.versions:
         raise Unsupported("no running group declares 'versions'")
+
+
+def _require_enough_nodes(draft: Draft, step: RawStep) -> None:
+    voters = {node.participant or node.name: node.stake for node in draft.voters}
+    needs_all = len(set(voters.values())) == 1 and not tolerated(len(voters), draft.network.quorum)
+    for fault in (one for one in step.values() if isinstance(one, dict)):
+        sizes = fault["sides"].values() if isinstance(fault.get("sides"), dict) else [fault.get("pick")]
+        if needs_all and "f" in sizes:
+            raise Unsupported("the quorum needs every validator, so f is 0")
+        if fault.get("shape") == "thirds" and 0 < len(voters) < 3:
+            raise Unsupported("there are fewer than three validators")
 
 
 def _install(draft: Draft, *, has_upgrade: bool) -> None:

@@ -69,6 +69,16 @@ def test_an_evm_workload_runs_contracts_by_default(tmp_path, keys, runs_contract
     assert {one.workload[0].contracts for one in loaded.scenarios.values()} == {runs_contracts}
 
 
+@pytest.mark.parametrize(
+    ("count", "left_out"),
+    [(2, {"crash-f", "partition-f", "partition-thirds"}), (3, {"crash-f", "partition-f"}), (4, set())],
+)
+def test_a_small_network_leaves_out_what_it_has_too_few_nodes_for(tmp_path, count, left_out):
+    loaded = read(tmp_path, nodes={"count": count, "run": ["node"]})
+    assert loaded.gate.left_out.keys() & {"crash-f", "partition-f", "partition-thirds"} == left_out
+    assert all(occurrences(scenario, 1) for scenario in loaded.scenarios.values())
+
+
 def generated_groups(rng):
     groups = [{"group": "voters", "names": "v", "count": rng.choice([4, 5, 7]), "run": ["old", "$data"]}]
     for name in rng.sample(["full", "boot"], rng.randrange(3)):
