@@ -8,7 +8,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING
 
 from runner.judge.decision import after_fault
-from runner.judge.observed.visibility import STARTUP_GRACE_S
+from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
@@ -67,8 +67,10 @@ class Succession:
                     return True
         return False
 
-    def was_replaying(self, start: float, end: float) -> bool:
-        """Return whether, at some time in a period, the node had yet to regain its value after a kill."""
+    def was_replaying(self, end: float) -> bool:
+        """Return whether the node had yet to regain its value after a kill, at ``end`` or one poll before."""
+        poll_s = self._view.memory.visibility.poll_interval_s(self._fact)
+        start = end - poll_s - resolution_s(self._view.sample_s)
         reports = self._view.memory.whole().values(self._fact, self._node, -inf)
         for process in self._after_kills():
             former = max((value for t, value in reports if t <= process.predecessor_until), default=-inf)

@@ -13,7 +13,6 @@ from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
 from runner.judge.findings.share import names
 from runner.judge.observed.fact_history import Decrease
-from runner.judge.observed.visibility import resolution_s
 from runner.predicates.chain.chain_safety import NeverBack
 
 
@@ -68,9 +67,8 @@ class RegainsFinality(NeverBack):
     def _follows_replay(self, view: View, node: str, t: float) -> bool:
         """An execution client repeats the final block of its consensus client, also while that replays."""
         layers = view.memory.layers
-        start = t - view.memory.visibility.poll_interval_s(self.fact) - resolution_s(view.sample_s)
         return layers.of(node).layer == "execution" and any(
-            Succession(view, partner, self.fact).was_replaying(start, t)
+            Succession(view, partner, self.fact).was_replaying(t)
             for partner in layers.partners(node)
             if layers.of(partner).layer == "consensus" and layers.of(partner).has_volatile_finality
         )

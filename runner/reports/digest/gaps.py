@@ -12,6 +12,7 @@ from runner.reports.digest.passes import MAX_NAMED
 from runner.reports.formatting import count
 
 MAX_GAPS = 3
+MAX_REMEDIES = 1
 
 
 def run_problems(verdict: Record) -> list[Item]:
@@ -48,7 +49,7 @@ def inconclusive_items(verdict: Record) -> list[Item]:
     for row in sorted(_unknown(verdict), key=lambda row: not row.get("hints")):
         by_reason.setdefault(row["reason"], []).append(row)
     problems, groups = run_problems(verdict), list(by_reason.values())
-    remedies = verdict.get("remedies", ())[:1]
+    remedies = verdict.get("remedies", ())[:MAX_REMEDIES]
     if problems and "early_end" in verdict.get("gaps", ()):
         # Most results are unknown only because of the early end. A missed recovery may have caused it.
         shown = [rows for rows in groups if UNMET in remedies and _is_excused_recovery(rows[0])][:1]
