@@ -11,7 +11,7 @@ from runner.redaction import REGISTRY
 _MARKS = (json.dumps(CUT)[1:-1].encode(), CUT.encode())
 _DOCUMENTS = frozenset({"body", "bodies"})
 """Fields with responses that are parsed later."""
-_MESSAGES = frozenset({"why", "text", "last", "error", "ids"})
+_MESSAGES = frozenset({"why", "text", "last", "last_words", "error", "ids"})
 _REASONS = frozenset({"refused", "unknown", "unsent"})
 """Fields whose keys are messages."""
 _VERBATIM = frozenset({"pattern", "out", "argv", "env", "octets", "post"})
