@@ -63,3 +63,8 @@ def test_random_secrets_are_redacted_and_the_json_stays_valid():
         secret = f"Q{''.join(rng.choices(alphabet, k=rng.randint(6, 30)))}7"
         text = json.dumps({"a": f"\n{secret}\t", "b": [f"é {secret}"]})
         assert json.loads(Redactor(secret).document(text)) == {"a": "\n***\t", "b": ["é ***"]}, secret
+
+
+def test_last_words_that_begin_with_a_path_are_redacted():
+    register(TOKEN)
+    assert received({"last_words": f"/bin/node: bad {TOKEN}"}) == {"last_words": "/bin/node: bad ***"}
