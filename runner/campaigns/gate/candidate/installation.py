@@ -28,9 +28,12 @@ from runner.campaigns.model import Series
 from runner.scenario.checks.waivers import WHOLE_RUN
 from runner.scenario.model import Scenario
 from runner.scenario.observers.observe import protocols_of
+from runner.scenario.standard.voting_power import power_facts
 from runner.scenario.timeline.steps import STEP_KEYS
 
 ASSUMED_QUORUM = "2/3"
+F_IS_ZERO = "the quorum needs every validator, so f is 0"
+F_IS_ZERO_IF_EQUAL = "f is 0 if the validators have equal power; if they do not, declare 'stake'"
 _ON_LINKS = {"partition", "isolate", "link"}
 
 
@@ -103,7 +106,7 @@ def _require_enough_nodes(draft: Draft, step: RawStep) -> None:
     for fault in (one for one in step.values() if isinstance(one, dict)):
         sizes = fault["sides"].values() if isinstance(fault.get("sides"), dict) else [fault.get("pick")]
         if needs_all and "f" in sizes:
-            raise Unsupported("the quorum needs every validator, so f is 0")
+            raise Unsupported(F_IS_ZERO_IF_EQUAL if power_facts(draft.base) else F_IS_ZERO)
         if fault.get("shape") == "thirds" and 0 < len(voters) < 3:
             raise Unsupported("there are fewer than three validators")
 

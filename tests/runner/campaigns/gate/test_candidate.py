@@ -9,6 +9,7 @@ import pytest
 
 from faults.node_pool import NodeInfo
 from runner.campaigns.gate import folder
+from runner.campaigns.gate.candidate.installation import F_IS_ZERO_IF_EQUAL
 from runner.campaigns.gate.candidate.regressions import compare
 from runner.campaigns.gate.candidate.scope import standard_gate, standard_scenarios
 from runner.campaigns.gate.candidate.shared_trials import scenario_names
@@ -77,6 +78,12 @@ def test_a_small_network_leaves_out_what_it_has_too_few_nodes_for(tmp_path, coun
     loaded = read(tmp_path, nodes={"count": count, "run": ["node"]})
     assert loaded.gate.left_out.keys() & {"crash-f", "partition-f", "partition-thirds"} == left_out
     assert all(occurrences(scenario, 1) for scenario in loaded.scenarios.values())
+
+
+@pytest.mark.parametrize(("stake", "reason"), [({}, F_IS_ZERO_IF_EQUAL), ({"stake": [5, 4, 1]}, None)])
+def test_three_validators_that_report_their_power_need_a_stake_for_f(tmp_path, stake, reason):
+    loaded = read(tmp_path, nodes={"count": 3, "run": ["node"], **stake}, observe="cometbft")
+    assert loaded.gate.left_out.get("crash-f") == reason
 
 
 def generated_groups(rng):
