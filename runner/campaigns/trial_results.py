@@ -38,7 +38,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     not confirm are listed in ``unchecked``.
     """
     directory = RunDirectory(folder)
-    reached_steady_state, end_reason, cause = _read_milestones(directory)
+    reached_steady_state, end_reason, cause, detail = _read_milestones(directory)
     try:
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
@@ -91,7 +91,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     return replace(
         result,
-        obstacle=verdict.reasons[0] if cause == "unjudgeable" else "",
+        obstacle=detail if cause == "unjudgeable" else "",
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
         failed_start=_was_ended_by_network(verdict, end_reason, cause) and not reached_steady_state,
@@ -256,17 +256,17 @@ def _judged_again(directory: RunDirectory) -> Verdict:
     return judge(stored_scenario(read_bytes(directory.scenario)), Reader(directory.journal))
 
 
-def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str]:
-    """Return whether the run reached its steady state, and the reason and cause of its end ("" if none)."""
+def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str, str]:
+    """Return whether the run reached its steady state, and the reason, cause and detail of its end."""
     began = False
     with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
         for line in journal:
             if match := _MILESTONE.search(line, 0, 120):  # the event's name is near the start of its line
                 if match[1] == b"end":
                     end = json.loads(line)
-                    return began, str(end["why"]), end_cause(end)
+                    return began, str(end["why"]), end_cause(end), str(end.get("detail", ""))
                 began = True
-    return began, "", ""
+    return began, "", "", ""
 
 
 def is_brief(directory: RunDirectory) -> bool:

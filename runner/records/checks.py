@@ -79,6 +79,8 @@ class Check:
     """Whether a node that reports nothing for a while is left to the recovery."""
     forbids_event: bool = False
     """Whether a gate's ``never`` extends it from a window to the whole trial."""
+    is_self_contained: bool = False
+    """Whether its causes name their own versions and evidence, so that a report adds neither."""
 
 
 _ROWS = (
@@ -298,6 +300,7 @@ _ROWS = (
         about="Every node and version [executes the contracts alike](evm.md#how-execution-is-compared).",
         needs="the workload `evm` with `contracts`",
         damage=Damage("execution_split", "a difference in execution", -1),
+        is_self_contained=True,
         waivable_by=(),
         uses_workload=True,
         allows_gaps=True,
@@ -329,6 +332,7 @@ _ROWS = (
 CHECKS = {row.name: row for row in _ROWS}
 STANDARD = {row.name: row for row in _ROWS if row.when != "explicit"}
 DAMAGE = {row.name: row.damage for row in _ROWS if row.damage}
+SELF_CONTAINED = frozenset(row.name for row in _ROWS if row.is_self_contained)
 
 
 def damage_of(cause: Cause) -> IncidentKind | None:

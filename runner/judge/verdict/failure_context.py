@@ -10,6 +10,7 @@ from runner.judge.verdict.node_versions import versions_at
 from runner.judge.verdict.remedies import fitted
 from runner.judge.windows.window import Window
 from runner.predicates.predicate import Answer
+from runner.records.checks import SELF_CONTAINED
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.model import Network, Scenario
 
@@ -42,8 +43,7 @@ def _versions(
     """Return the version that each node in the causes ran when that node failed, if it is certain."""
     named = [node for cause in result.causes for node in cause.nodes]
     named += [node for cause in result.causes for one in cause.seen for node in one.nodes]
-    compares_versions = any(cause.condition == "same_execution" for cause in result.causes)
-    if not named or compares_versions:
+    if not named or any(cause.condition in SELF_CONTAINED for cause in result.causes):
         return {}
     conditions = {cause.condition for cause in result.causes}
     since = min(window.frame.fault_began_at, window.frame.opens)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from runner.records.checks import SELF_CONTAINED
 from runner.records.journal import JournalError, Reader
 from runner.reports.digest.model import Record
 from runner.reports.digest.violation import causes_of, distinct_violations, failing_nodes
@@ -20,7 +21,7 @@ def log_quotes(verdict: Record, folder: Path | None) -> list[str]:
     if not (has_suspects and folder and (folder / "logs").is_dir()):
         return []
     main = causes_of(violations[0][0])[:1] if violations else ()
-    if any(cause.output or cause.condition == "same_execution" for cause in main):
+    if any(cause.output or cause.condition in SELF_CONTAINED for cause in main):
         return []  # these quote their own evidence
     logs = NodeLogs(folder / "logs")
     try:
