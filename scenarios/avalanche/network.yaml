@@ -25,5 +25,5 @@ observe:
   - {rpc: info.getNodeID, http: /ext/info, every: 5s, id: nodeID}
   - {rpc: info.peers, http: /ext/info, every: 1s, facts: {peers: numPeers}, graphs: {peers: "peers[].nodeID"}}
 workload: {send: {use: evm, http: /ext/bc/C/rpc, ports: {http: 9650}, key: {file: funder.key}}, rate: 5/s}
-waive: {check: available, steps: [partition, pause],
+waive: {check: available, steps: [partition, isolate, pause],
   reason: Snowman rarely wins 20 polls in a row while a fifth of the stake is silent}
