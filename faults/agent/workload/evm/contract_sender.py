@@ -11,6 +11,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any
 
+from faults.agent.workload.evm.accounts import Wait
 from faults.agent.workload.evm.contract import contract, input_of
 from faults.agent.workload.evm.fees import MIN_GAS, Fees, Market
 from faults.agent.workload.evm.operations import BLOB, CREATION, DEPLOYMENT, SET_CODE, SUITES, ZERO_BLOB_HASH
@@ -19,7 +20,6 @@ from faults.agent.workload.evm.rpc import Failure, Rpc, Steps, integer
 GAS_PER_S = 1_200_000
 """The sum of all senders' gas limits. The transactions use about half of it."""
 _POLL_S, _RESEND_S = 0.25, 2.0
-_STUCK_BLOCKS, _STUCK_S = 4, 8.0
 _BATCH = 10
 _DEPLOYMENT_GAS = 1_700_000
 _VALUE = 10
@@ -176,11 +176,9 @@ class ContractSender:
 
     def _await(self, first: int, batch: list[str]) -> Steps[None]:
         """Wait until the nonces from ``first`` are used. Raises _Spent if the chain goes on without them."""
-        began = sent_at = monotonic()
-        heights = set()
+        sent_at, wait = monotonic(), Wait()
         while (included := (yield from self._rpc.count(self._address, "latest")) - first) < len(batch):
-            heights.add(self._market.block.get("number"))
-            if len(heights) > _STUCK_BLOCKS and monotonic() > began + _STUCK_S:
+            if wait.is_overdue(self._market.block.get("number")):
                 raise _Spent
             if monotonic() > sent_at + _RESEND_S:
                 sent_at = monotonic()

@@ -7,6 +7,8 @@ These rules keep the client from causing or hiding a failure:
 - A transaction is resent, and its fees are raised, until it is confirmed, but never afterwards: that would
   repair a loss. If the node lacks a confirmed transaction, a new sender takes over, because the old one's
   later transactions would wait behind the gap.
+- A node announces a transaction once, and a peer that is starting may ignore it. So once its request has
+  failed, it is replaced, as a wallet would do. Otherwise all of the sender's later writes would fail too.
 - Nonce n of the funding account always pays sender n, which belongs to stream n modulo the number of streams.
   So clients fund themselves without coordination, and all sides of a fork pay the same senders.
 """
@@ -19,7 +21,6 @@ import sys
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
 from itertools import count
 from math import ceil
 from time import monotonic
@@ -27,6 +28,7 @@ from typing import Any
 
 from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.workload.evm.accounts import Account, Transaction
 from faults.agent.workload.evm.contract_sender import ContractSender
 from faults.agent.workload.evm.fees import MIN_GAS, Fees, Market
 from faults.agent.workload.evm.rpc import CALL_TIMEOUT_S, Failure, Resume, Rpc, Steps
@@ -57,38 +59,6 @@ _RESEND_LIMIT = 256
 _FUNDS, _RESERVE = 20_000, 50
 """A sender's funds, and the balance at which it retires, in transactions at the highest price."""
 _RUN_SIGNER = "import os; exec(os.environ['EVM_SIGNER'])"
-
-
-@dataclass
-class _Transaction:
-    to: str
-    value: int
-    data: str
-    fees: Fees
-    request: Key | None = None
-    """The request that awaits its outcome, until ``deadline``."""
-    deadline: float = 0.0
-    number: int | None = None
-    """The number of its write, until a loss of it has been counted."""
-    accepted: tuple[str, float] | None = None
-    """Its hash, and when it was sent to the node that returned that."""
-    signed: str = ""
-    resend_at: float = 0.0
-    failure: str = "timeout"
-    """The reason to report at the deadline."""
-
-
-@dataclass(eq=False)
-class _Account:
-    name: str
-    address: str = ""
-    confirmed: int = 0
-    """The highest transaction count that was seen at the confirmation depth."""
-    included: int = 0
-    """The highest transaction count that was seen in the latest block."""
-    next_nonce: int = 0
-    unconfirmed: dict[int, _Transaction] = field(default_factory=dict)
-    is_resending: bool = False
 
 
 class _Signer(ProgramTransport):
@@ -132,12 +102,12 @@ class EvmTransport:
             compare=lambda _, text: (ACKED, text.decode()),
         )
         self._market = Market(self._rpc)
-        self._funder = _Account("")
+        self._funder = Account("")
         self._index = int(described["stream"])
         """The number of the next sender."""
         self._wanted_senders: int = min(_MAX_SENDERS, ceil(described.get("in_flight", 1) / _POOL_SLOTS))
-        self._senders: list[_Account] = []
-        self._accounts: list[_Account] = []
+        self._senders: list[Account] = []
+        self._accounts: list[Account] = []
         """The senders, and the retired senders for which requests still wait."""
         self._funding_gas, self._funding_error = MIN_GAS, ""
         self._queue: deque[tuple[Key, str, float]] = deque()
@@ -209,14 +179,14 @@ class EvmTransport:
         def await_funding(resume: Resume) -> None:
             self._borrower, self._has_spare = resume, False
 
-        account: _Account = yield await_funding
+        account: Account = yield await_funding
         return account.name, account.address
 
     @property
     def _missing_accounts(self) -> int:
         return self._wanted_senders - len(self._senders) + bool(self._borrower)
 
-    def _settle(self, transaction: _Transaction, outcome: Outcome) -> None:
+    def _settle(self, transaction: Transaction, outcome: Outcome) -> None:
         request, transaction.request = transaction.request, None
         if request is not None:
             self._done(request, monotonic(), outcome)
@@ -309,7 +279,7 @@ class EvmTransport:
                 self._senders.remove(sender)
                 self._is_ready = self._has_spare = False
 
-    def _has_gap(self, sender: _Account) -> Steps[bool]:
+    def _has_gap(self, sender: Account) -> Steps[bool]:
         return (
             sender.confirmed > 0
             and (yield from self._rpc.count(sender.address, "pending")) < sender.confirmed
@@ -321,7 +291,7 @@ class EvmTransport:
             # On a chain with a history, the earlier nonces have paid others.
             self._index += max(0, (paid - self._index) // streams - wanted - 1) * streams
             name = self._name(self._index)
-            account = _Account(name, (yield from self._sign(name)))
+            account = Account(name, (yield from self._sign(name)))
             balance = yield from self._rpc.balance(account.address)
             if balance >= self._cost(2 * _RESERVE) and not (
                 yield from self._rpc.count(account.address, "pending")
@@ -365,7 +335,7 @@ class EvmTransport:
             self._funding_gas = yield from self._rpc.gas_limit(transfer, self._funding_gas)
             fees = self._fees_of(funder)
             funder.unconfirmed = {
-                nonce: funder.unconfirmed.get(nonce) or _Transaction(self._name(nonce), value, "", fees)
+                nonce: funder.unconfirmed.get(nonce) or Transaction(self._name(nonce), value, "", fees)
                 for nonce in nonces
             }
             yield from self._resend(funder)
@@ -374,7 +344,7 @@ class EvmTransport:
             text = f"the account of 'key', {funder.address}, has {balance} wei: fund it with {needed} or more"
             raise Failure(ClientFailure(text))
 
-    def _fees_of(self, account: _Account) -> Fees:
+    def _fees_of(self, account: Account) -> Fees:
         return (
             self._market.fees._replace(gas=self._funding_gas)
             if account is self._funder
@@ -393,14 +363,14 @@ class EvmTransport:
             sender = min(self._senders, key=lambda one: len(one.unconfirmed) // (_POOL_SLOTS // 2))
             nonce = sender.next_nonce
             sender.next_nonce += 1
-            sender.unconfirmed[nonce] = _Transaction(
+            sender.unconfirmed[nonce] = Transaction(
                 sender.name, 0, key, self._market.fees, request, deadline, request[1]
             )
             self._rpc.start(self._send(sender, nonce, sender.unconfirmed[nonce]))
         if self._queue:
             self._loop.at(monotonic() + 0.02, lambda: self._send_queued() if self._is_ready else None)
 
-    def _resend(self, account: _Account) -> Steps[None]:
+    def _resend(self, account: Account) -> Steps[None]:
         """Send the first transactions that the node's pool lacks, or whose fees have become too low."""
         if not account.unconfirmed or account.is_resending:
             return
@@ -411,17 +381,21 @@ class EvmTransport:
                 transaction.number = None
         account.included = max(account.included, included)
         due = [(n, t) for n, t in account.unconfirmed.items() if n >= included and t.resend_at <= monotonic()]
+        first = account.unconfirmed.get(included)
+        if first and included < pooled and first.take_speed_up(self._market.block.get("number")):
+            pooled = included
+            for _, transaction in due[:_RESEND_LIMIT]:
+                transaction.replace_fees(self._fees_of(account))
         lacking = [(n, t) for n, t in due if n >= pooled or self._is_underpriced(account, t.fees)]
         self._rpc.start(self._send_in_order(account, lacking[:_RESEND_LIMIT]))
 
-    def _send_in_order(self, account: _Account, transactions: list[tuple[int, _Transaction]]) -> Steps[None]:
+    def _send_in_order(self, account: Account, transactions: list[tuple[int, Transaction]]) -> Steps[None]:
         account.is_resending = True
         for nonce, transaction in transactions:
             if account.unconfirmed.get(nonce) is not transaction:  # confirmed meanwhile
                 continue
             if self._is_underpriced(account, transaction.fees):
-                transaction.fees = self._fees_of(account).replacing(transaction.fees)
-                transaction.signed, transaction.accepted = "", None
+                transaction.replace_fees(self._fees_of(account))
             lost = transaction.accepted if (yield from self._is_lost(account, nonce, transaction)) else None
             if not (yield from self._send(account, nonce, transaction)):
                 break
@@ -436,10 +410,10 @@ class EvmTransport:
                 transaction.number = None
         account.is_resending = False
 
-    def _is_underpriced(self, account: _Account, fees: Fees) -> bool:
+    def _is_underpriced(self, account: Account, fees: Fees) -> bool:
         return self._market.is_underpriced(fees) or fees.gas < self._fees_of(account).gas
 
-    def _is_lost(self, account: _Account, nonce: int, transaction: _Transaction) -> Steps[bool]:
+    def _is_lost(self, account: Account, nonce: int, transaction: Transaction) -> Steps[bool]:
         """Return whether the node lacks an accepted transaction that no common pool rule lets it evict."""
         is_owed = account in self._senders and account.included <= nonce < account.included + _POOL_SLOTS
         if not is_owed or transaction.accepted is None or transaction.number is None or self._dropped is None:
@@ -458,7 +432,7 @@ class EvmTransport:
         except Failure as failure:
             return failure.is_rejection
 
-    def _watch_pool(self, account: _Account) -> Steps[None]:
+    def _watch_pool(self, account: Account) -> Steps[None]:
         """Find out whether the node counts pooled transactions. One that only forwards them does not."""
         yield from self._rpc.pause(0.05)
         with suppress(Failure):
@@ -466,7 +440,7 @@ class EvmTransport:
             if pooled > (yield from self._rpc.count(account.address, "latest")):
                 self._dropped = self._dropped or []
 
-    def _send(self, account: _Account, nonce: int, transaction: _Transaction) -> Steps[bool]:
+    def _send(self, account: Account, nonce: int, transaction: Transaction) -> Steps[bool]:
         """Send a transaction. Return False if the node did not respond."""
         responded = True
         transaction.resend_at = monotonic() + CALL_TIMEOUT_S

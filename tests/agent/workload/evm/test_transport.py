@@ -277,3 +277,40 @@ def test_pool_of_a_node_that_only_forwards_is_not_observed(world, chain):
     world.start(chain)
     world.run(3, seal=False)
     assert dropped(world) is None
+
+
+def strand(chain, is_stranded):
+    """Let the chain grow without these pooled transactions, as if the node's peers had ignored them."""
+    seal = chain.seal
+
+    def seal_others():
+        held = {key: chain.pool.pop(key) for key, tx in list(chain.pool.items()) if is_stranded(tx)}
+        seal()
+        chain.pool |= held
+        chain.blocks.append([])
+
+    chain.seal = seal_others
+
+
+def test_stranded_transactions_fail_but_do_not_block_later_writes(world, chain):
+    world.start(chain)
+    sent = world.run(2, seal=False)
+    strand(chain, set(chain.pool.values()).__contains__)
+    world.run(12)
+    assert world.kinds(sent) == {UNKNOWN}
+    assert world.kinds(world.run(2)) == {ACKED}
+
+
+def test_node_that_passes_nothing_on_keeps_failing_at_a_bounded_price(world, chain):
+    world.start(chain)
+    usual = chain.received[-1].price
+    strand(chain, lambda tx: True)
+    assert world.kinds(world.run(2)) == {UNKNOWN}
+    world.run(60, send=False)
+    assert usual < max(tx.price for tx in chain.received) < 1.5 * usual
+
+
+def test_halted_chain_raises_no_fee(world, chain):
+    world.start(chain)
+    world.run(20, seal=False)
+    assert len({tx.price for tx in chain.received}) == 1
