@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from difflib import get_close_matches
 from typing import Annotated, Any, Literal
 
 from pydantic import (
@@ -42,6 +43,11 @@ BOUND = r"[a-z][a-z0-9_]*(?: *(?:>=|<=|==|!=|>|<) *[^\s<>=!].*)?"
 def problem(code: str, message: str, **context: Any) -> PydanticCustomError:
     """Create a validation error. The message should state the expected value."""
     return PydanticCustomError(code, message, context)
+
+
+def unknown_key(key: str, known: list[str]) -> PydanticCustomError:
+    """Create a validation error that is reported at ``key``, with the closest of the ``known`` keys."""
+    return problem(key, "unknown key '{key}'", key=key, known_keys=known)
 
 
 @dataclass(frozen=True)
@@ -271,6 +277,8 @@ def parse_bound(value: Any) -> Bound:
     if isinstance(value, dict) and list(value) == ["not"]:
         inner = parse_bound(value["not"])
         return Bound(inner.fact, inner.op, inner.value, not inner.negated)
+    if isinstance(value, dict) and get_close_matches("not", list(map(str, value)), cutoff=0.65):
+        raise unknown_key(next(str(key) for key in value if key != "not"), ["not"])
     if isinstance(value, str):
         if match := re.fullmatch(r"([a-z][a-z0-9_]*) *(>=|<=|==|!=|>|<) *([^\s<>=!].*)", value):
             text = match[3].strip()

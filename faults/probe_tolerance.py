@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+from difflib import get_close_matches
 from typing import Annotated, Any
 
 from pydantic import BeforeValidator, TypeAdapter, ValidationError, WithJsonSchema
 
 from faults.chaostoolkit_fields import ProviderField
-from faults.fields import format_value, problem
+from faults.fields import format_value, problem, unknown_key
 
 _REQUIRED_KEY = {"regex": "pattern", "jsonpath": "path", "range": "range", "probe": "provider"}
 _SCHEMA = {
@@ -38,6 +39,11 @@ def check_tolerance(value: Any) -> Any:
 def _check_mapping(value: dict[str, Any]) -> None:
     """Validate a tolerance mapping: its ``type``, and the key that this type requires."""
     kind = value.get("type")
+    for required in ("type", _REQUIRED_KEY.get(str(kind), "type")):
+        if required not in value and (
+            typos := get_close_matches(required, list(map(str, value)), cutoff=0.75)
+        ):
+            raise unknown_key(typos[0], [required])
     if not isinstance(kind, str) or kind not in _REQUIRED_KEY:
         valid_types = "regex, jsonpath, range or probe"
         if kind is None:
@@ -48,7 +54,9 @@ def _check_mapping(value: dict[str, Any]) -> None:
     key = _REQUIRED_KEY[kind]
     argument = value.get(key)
     if argument in (None, ""):
-        raise problem("type", "a tolerance of type {kind} needs '{key}'", kind=kind, key=key)
+        raise problem(
+            key if key in value else "type", "a tolerance of type {kind} needs '{key}'", kind=kind, key=key
+        )
     if kind == "range":
         _check_range(argument)
     elif kind == "probe":

@@ -360,6 +360,7 @@ def report_null_values(data: Any, loc: Loc, report: Report) -> None:
             report.add(child_loc, message, key=True)
             # Suppress follow-on errors at both the value and its key.
             report.settled.update((report.value_position(child_loc), report.key_position(child_loc)))
+            report.dropped.add(child_loc)
             if len(loc) > 1:
                 report.incomplete.add(loc)
         elif (

@@ -52,6 +52,8 @@ class UnknownName:
     word: str
     known: Sequence[str]
     otherwise: str = ""
+    depends_on: tuple[str, ...] = ()
+    """Where such names are declared; see ``Cause.depends_on``."""
 
     def __str__(self) -> str:
         return self.message + (spelling_hint(self.word, self.known) or self.otherwise)
@@ -64,6 +66,8 @@ class Cause:
     loc: Loc
     is_key: bool
     unknown: UnknownName | None
+    depends_on: tuple[str, ...] = ()
+    """Glob patterns of dotted paths, without list indexes. An error at such a path explains this problem."""
 
 
 @dataclass
@@ -88,8 +92,18 @@ class Report:
     """The problems about declarations that nothing uses."""
     incomplete: set[Loc] = field(default_factory=set, init=False)
     """The containers in which a value is missing, so that they cannot be judged as a whole."""
+    dropped: set[Loc] = field(default_factory=set, init=False)
+    """The invalid fields, which later checks see as absent."""
 
-    def add(self, loc: Loc, message: str | UnknownName, *, key: bool = False, settle: bool = False) -> None:
+    def add(
+        self,
+        loc: Loc,
+        message: str | UnknownName,
+        *,
+        key: bool = False,
+        settle: bool = False,
+        depends_on: tuple[str, ...] = (),
+    ) -> None:
         """Record a problem with the value or key at ``loc``. ``settle`` suppresses follow-on errors."""
         position = self.where(loc, key)
         unknown = message if isinstance(message, UnknownName) else None
@@ -103,7 +117,9 @@ class Report:
         self.found.append(
             Problem(position.file, position.line, position.column, f"{message}{self.note(loc)}")
         )
-        self.causes[self.found[-1]] = Cause(loc, key, unknown)
+        self.causes[self.found[-1]] = Cause(
+            loc, key, unknown, depends_on + (unknown.depends_on if unknown else ())
+        )
 
     def add_unused(self, loc: Loc, message: str) -> None:
         """Record that nothing uses the declaration at ``loc``."""

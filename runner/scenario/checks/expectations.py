@@ -147,6 +147,7 @@ def _read_phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | N
             f"an expectation takes one phase, but has both {phase_keys[0]} and {extra}",
             key=True,
         )
+        context.report.settled.add(context.report.value_position((*loc, extra)))
     # A misspelt phase is reported as an unknown key instead.
     if not phase_keys and any(misspelt(phase, raw, _KEYS) for phase in PHASES):
         return None

@@ -162,6 +162,7 @@ def _unknown_name_message(word: str, context: Context) -> str | UnknownName:
         word,
         known_names,
         ": 'seatrial explain' lists the predicates",
+        depends_on=("define",),
     )
 
 

@@ -13,10 +13,12 @@ from itertools import product
 from typing import Any
 
 from faults.fields import format_value
+from runner.scenario.document.consequences import consequences
 from runner.scenario.document.edits import Edit
 from runner.scenario.document.nesting import belongs_in
+from runner.scenario.document.parameters import is_payload
 from runner.scenario.document.synonyms import meanings_of
-from runner.scenario.document.yaml_parser import Document
+from runner.scenario.document.yaml_parser import Document, read
 from runner.scenario.problems import (
     Cause,
     Loc,
@@ -31,6 +33,11 @@ from runner.scenario.problems import (
 MAX_CHECKS = 60
 MAX_CHECKED_VALUES = 30_000
 _CONTROL_KEY = "zzzz"
+_REPLACEMENT = re.compile(
+    r" \(did you mean (\S+)\?\)| \((?:without the space:|for a list, write) ([^()]+)\)"
+    r"|; did you mean ('[^']+')\?"
+)
+"""The forms in which a field's parser, which sees only one value, offers a replacement for it."""
 
 Rewrites = Callable[[Any, Cause], Iterable[Edit]]
 
@@ -47,7 +54,15 @@ def root_causes(
     remaining problems keep their messages.
     """
     budget = min(MAX_CHECKS, MAX_CHECKED_VALUES // max(1, len(document.values)))
-    return _Corrector(document, report, check, rewrites, budget).problems()
+    return _Corrector(document, report, check, rewrites, budget, budget * 2 // 3).problems()
+
+
+def _texts(value: Any, loc: Loc) -> Iterator[tuple[Loc, str]]:
+    if isinstance(value, str):
+        yield loc, value
+    elif isinstance(value, dict | list):
+        for key, child in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _texts(child, (*loc, key))
 
 
 @dataclass
@@ -57,27 +72,34 @@ class _Corrector:
     check: Callable[[Document], Report]
     rewrites: Rewrites
     budget: int
+    reserve: int
+    """The part of the budget that is kept for renamings, which succeed far more often than indentation."""
     _explained: set[Problem] = field(default_factory=set)
     """Problems that a correction uncovered, and that its message includes."""
 
     def problems(self) -> list[Problem]:
         corrected: list[Problem] = []
         tried: dict[Problem, str] = {}
-        while self.budget > 0 and (pending := self.report.causes.keys() - tried.keys() - self._explained):
+        while self.budget > 0 and (pending := self.report.causes.keys() - tried.keys() - self._hidden()):
             problem = min(pending, key=self._priority)
+            if misplaced := self._adopt_indentation(self.report.causes[problem]):
+                corrected.append(misplaced)
+                continue
             before = self.report
             tried[problem] = self._correct(problem, before.causes[problem])
             if self.report is not before:
                 corrected.append(replace(problem, message=tried[problem]))
-        messages = {
-            one: tried.get(one, one.message) for one in self.report.found if one not in self._explained
-        }
+        hidden = self._hidden()
+        messages = {one: tried.get(one, one.message) for one in self.report.found if one not in hidden}
         self._join_missing_and_unknown(messages)
         errors = corrected + [
             replace(one, message=text) for one, text in messages.items() if one not in self.report.unused
         ]
         # An invalid section may hide the use of a parameter or definition.
         return errors or list(messages)
+
+    def _hidden(self) -> set[Problem]:
+        return self._explained | consequences(self.report)
 
     def _priority(self, problem: Problem) -> tuple[bool, bool, int, int, str]:
         """Put unknown keys first, and then the network, because other errors follow from those."""
@@ -94,7 +116,45 @@ class _Corrector:
         for edit in edits:
             if self._adopt(edit, problem):
                 return message + edit.hint
-        return self._correct_name(problem, cause, cause.unknown) if cause.unknown else problem.message
+        if cause.unknown:
+            return self._correct_name(problem, cause, cause.unknown)
+        return _REPLACEMENT.sub(lambda hint: self._checked_hint(hint, cause), problem.message)
+
+    def _checked_hint(self, hint: re.Match[str], cause: Cause) -> str:
+        """Return the hint, or "" if validation rejects its replacement."""
+        loc, value = cause.loc, value_at(self.document.data, cause.loc)
+        if self.budget <= 0 or cause.is_key or not isinstance(value, str | int | float):
+            return hint[0]
+        replacement = read(next(filter(None, hint.groups())), "").data
+        edit = Edit(loc, loc[:-1], {loc[-1]: replacement}, hint[0])
+        report = self._check(edit.applied_to(self.document))
+        is_rejected = any(
+            at.loc[: len(loc)] == loc and one not in self.report.causes for one, at in report.causes.items()
+        )
+        return "" if is_rejected else hint[0]
+
+    def _adopt_indentation(self, cause: Cause) -> Problem | None:
+        """Move an invalid entry into a sibling if that removes several problems, and return one for all."""
+        causes = self.report.causes
+        for entry in (loc for loc in (cause.loc, cause.loc[:-1]) if len(loc) > 1):
+            around = {one for one, at in causes.items() if at.loc[: len(entry) - 1] == entry[:-1]}
+            inside = {one for one in around if causes[one].loc[: len(entry)] == entry}
+            nearby = {one for one in around - inside if not causes[one].unknown and len(entry) > 2}
+            is_rejected = any(causes[one].loc == entry and causes[one].is_key for one in inside)
+            for move in self._moves(entry) if nearby or (is_rejected and len(inside) > 1) else ():
+                if len(move.parent) < len(entry) or self.budget <= self.reserve:
+                    continue
+                report = self._check(document := move.applied_to(self.document))
+                remaining = set(report.found)
+                # A payload accepts any entry, so only the repair of another entry counts there.
+                is_repair = nearby - remaining or (len(inside) > 1 and not is_payload(move.parent))
+                if is_repair and remaining <= set(self.report.found) - inside:
+                    at = self.report.key_position(entry)
+                    unknown = cause.unknown if entry == cause.loc and cause.is_key else None
+                    text = unknown.message if unknown else f"'{entry[-1]}' is misplaced"
+                    self.document, self.report = document, report
+                    return Problem(at.file, at.line, at.column, text + move.hint)
+        return None
 
     def _correct_name(self, problem: Problem, cause: Cause, unknown: UnknownName) -> str:
         name = closest_name(unknown.word, [one for one in unknown.known if one != unknown.word])
@@ -153,9 +213,10 @@ class _Corrector:
             is_free = isinstance(parent, dict) and loc[-1] in parent and name not in parent
             return Edit(loc, loc[:-1], {name: value}, hint) if is_free else None
         word = re.compile(rf"(?<!\w){re.escape(unknown.word)}(?!\w)")
-        if not (isinstance(value, str) and word.search(value)):
-            return None
-        return Edit(loc, loc[:-1], {loc[-1]: word.sub(lambda _: name, value)}, hint)
+        for path, text in _texts(value, loc):
+            if word.search(text):
+                return Edit(path, path[:-1], {path[-1]: word.sub(lambda _: name, text)}, hint)
+        return None
 
     def _moves(self, loc: Loc) -> Iterator[Edit]:
         """Yield the moves of an entry into each of its siblings, and into the enclosing mapping."""
@@ -164,6 +225,8 @@ class _Corrector:
         if not isinstance(parent, dict) or loc[-1] not in parent:
             return
         targets = [(*loc[:-1], key) for key in parent if key != loc[-1]]
+        if loc[:-1] == ("network",):  # the network's workload has become the scenario's
+            targets.append(("workload",))
         if len(loc) > 1:
             targets.append(loc[:-3] if isinstance(loc[-2], int) else loc[:-2])
         for name, target in product((str(loc[-1]), *meanings_of(str(loc[-1]))), targets):
@@ -199,7 +262,8 @@ class _Corrector:
         return [
             one
             for one, cause in after.causes.items()
-            if (cause.loc if is_certain else cause.loc[: len(edit.parent) + 1]) in edited
+            if one == problem
+            or (cause.loc if is_certain else cause.loc[: len(edit.parent) + 1]) in edited
             or (
                 (one.file, one.line, one.column) not in known
                 and one not in after.unused

@@ -16,7 +16,7 @@ from typing import Any
 from faults.fields import NAME
 from runner.scenario.document.lookups import Lookups
 from runner.scenario.document.yaml_parser import MAX_BYTES, MAX_DIGITS, Document, read
-from runner.scenario.problems import Loc, Position, Problem, spelling_hint
+from runner.scenario.problems import Loc, Position, Problem, is_typo, spelling_hint
 
 NETWORK_FILES = (".yaml", ".yml", ".json")
 
@@ -82,6 +82,8 @@ def _adopt_network_workload(assembly: Assembly) -> None:
     network = document.data.get("network")
     is_offered = isinstance(network, dict) and "workload" in network
     if not is_offered or document.data.get("seatrial") != 2 or "workload" in document.data:
+        return
+    if any(is_typo(str(key), "workload") for key in document.data):  # its correction needs the key to be free
         return
     document.data["workload"] = network.pop("workload")
     tables: tuple[dict[Loc, Any], ...] = (document.values, document.keys, document.scalar_texts, document.cut)

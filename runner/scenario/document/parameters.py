@@ -28,6 +28,16 @@ _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
     | {"find", "addresses", "data", "log", "send", "read", "cas", "genesis", "deploy"}
 )
+_VARIABLE_DECLARATIONS = (
+    "network.participants",
+    "network.participants.of",
+    "network.setup",
+    "network.setup.save",
+    "network.nodes.lists",
+    "network.nodes.names",
+    "network.nodes.count",
+    "network.nodes.group",
+)
 _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""
 _REQUEST_TEXTS = frozenset({"http", "post", "params", "command", "env", "headers", "login", "token"})
@@ -327,7 +337,8 @@ class Substitution:
         unknown = UnknownName(message, name, similar, f": {remedy}{available(known)}")
         if self.is_network_swapped:  # '$state' is more likely a missing parameter than a misspelt '$stake'
             unknown = UnknownName(f"{message}: {remedy}", name, similar)
-        self.report.add(loc, unknown, settle=True)
+        declarations = ("parameters", *(_VARIABLE_DECLARATIONS if loc[0] in _PER_NODE_SECTIONS else ()))
+        self.report.add(loc, unknown, settle=True, depends_on=declarations)
 
 
 def recorded(values: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:

@@ -66,6 +66,7 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
         invalid_keys = _report_errors(cls, error, raw, loc, report, what)
         if not isinstance(raw, dict):
             return None
+        report.dropped.update((*loc, key) for key in invalid_keys if key in raw)
         try:
             return cls.model_validate({key: value for key, value in raw.items() if key not in invalid_keys})
         except ValidationError:
@@ -174,6 +175,8 @@ def _locate_problem(
     if kind == "model_type":
         message = f"{message} (its keys: {', '.join(_allowed_keys(cls, error_loc))})"
     value = value_at(raw, path)
+    if isinstance(value, dict) and (keys := detail.get("ctx", {}).get("known_keys")) and kind in value:
+        return (*path, kind), True, report.unknown_key((*loc, *path, kind), keys)
     # A custom validator can blame one key of a mapping by using that key as the error's type.
     if isinstance(value, dict) and kind in value:
         return (*path, kind), True, message

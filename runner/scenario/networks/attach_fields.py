@@ -17,6 +17,7 @@ from runner.scenario.problems import Loc
 
 ATTACH_KEYS = ("find", "addresses", "data", "log")
 """Group keys that apply only to existing nodes."""
+_HOST_SOURCES = ("network.inventory*", "network.terraform*", "network.consul*", "network.nodes.host")
 STARTED_KEYS = {
     "use": "to query existing devnet nodes, write 'observe: devnet'",
     "layer": "it applies only to nodes that Seatrial starts",
@@ -109,7 +110,7 @@ def _check_selectors(find: FindFields, together: int, loc: Loc, context: Context
                 problem = (
                     f"{shortage}: restore the missing hosts or lower 'count'; on a shared host, {problem}"
                 )
-            context.report.add((*loc, "find", method), problem)
+            context.report.add((*loc, "find", method), problem, depends_on=_HOST_SOURCES)
 
 
 def reject_attach_keys(raw: Mapping[str, Any], loc: Loc, context: Context) -> set[str]:

@@ -20,6 +20,7 @@ from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.scenario.checks.windows import STANDARD_UNITS
+from runner.scenario.document.parameters import ensure_list
 from runner.scenario.document.parse_context import Context
 from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.document.top_level import StandardFields
@@ -129,6 +130,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     # Read the other sections. Each reader reports its own problems, so that the user sees all at once.
     units = _read_units(raw.get("units"), (*loc, "units"), groups, context)
     observe, facts = _read_observers(raw.get("observe"), (*loc, "observe"), groups, driver, context)
+    if len(groups) < len(ensure_list(raw.get("nodes"))) or _has_lost_facts(groups, context):
+        facts = None
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
     _check_setup_applies(raw, loc, driver, context)
     genesis = read_genesis(raw.get("genesis"), (*loc, "genesis"), setup, facts, context)
@@ -183,6 +186,14 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         facts=facts if groups and not _has_invalid(("use",), loc, context) else None,
         quorum=quorum,
         links=links,
+    )
+
+
+def _has_lost_facts(groups: tuple[ParsedGroup, ...], context: Context) -> bool:
+    return any(
+        path[-1] in ("facts", "graphs") and "observe" in path for path in context.report.dropped
+    ) or any(
+        group.validated is None and context.report.found_within((*group.loc, "observe")) for group in groups
     )
 
 
@@ -398,7 +409,9 @@ def _read_udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Cont
         # An invalid group's ports are unknown, so names are checked only if all groups are valid.
         if isinstance(port, str) and port not in declared and all(group.validated for group in groups):
             context.report.add(
-                (*loc, "ports", index), unknown_name(f"no group declares a port '{port}'", port, declared)
+                (*loc, "ports", index),
+                unknown_name(f"no group declares a port '{port}'", port, declared),
+                depends_on=("network.nodes.ports*",),
             )
     return udp
 

@@ -24,8 +24,14 @@ from runner.networks.command_variables import (
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Group, Network
 from runner.scenario.networks.groups import ParsedGroup
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, UnknownName, unknown_name
 
+_DECLARATIONS = (
+    "network.participants*",
+    "network.nodes.group",
+    "network.nodes.count",
+    "network.nodes.ports*",
+)
 _TOKEN = re.compile(
     rf"\$\$|{arithmetic.EXPRESSION}|\$(?P<name>[a-z][a-z0-9_-]*)(?:\.(?P<part>[a-z][a-z0-9_]*))?"
 )
@@ -46,10 +52,15 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
             for name in group.members:
                 problem = _variable_problem(text, group, all_nodes[name], all_nodes, pool)
                 if problem:
-                    context.report.add((*parsed.loc, *key), problem)
+                    context.report.add((*parsed.loc, *key), problem, depends_on=_DECLARATIONS)
                     break
         for key, problem in _list_problems(group, all_nodes, pool):
-            context.report.add((*parsed.loc, *key), problem, key=True)
+            context.report.add(
+                (*parsed.loc, *key),
+                problem,
+                key=True,
+                depends_on=(*_DECLARATIONS, f"network.nodes.lists.{key[-1]}.*"),
+            )
 
 
 def _variables_by_node(network: Network, pool: Pool) -> Mapping[str, Mapping[str, str]]:
@@ -104,7 +115,7 @@ def _texts_with_variables(group: Group) -> Iterator[tuple[Loc, str]]:
 
 def _variable_problem(
     text: str, group: Group, values: Mapping[str, str], all_nodes: Mapping[str, Mapping[str, str]], pool: Pool
-) -> str | None:
+) -> str | UnknownName | None:
     """Return why a variable in ``text`` cannot be computed for one node, or None if all can.
 
     Three kinds are checked: arithmetic, ``$participant``, and ``$GROUP.VARIABLE``. The last reads a variable
@@ -133,7 +144,7 @@ def _variable_problem(
 
 def _partner_problem(
     match: re.Match[str], values: Mapping[str, str], all_nodes: Mapping[str, Mapping[str, str]]
-) -> str | None:
+) -> str | UnknownName | None:
     """Return why a matched ``$GROUP.VARIABLE`` is undefined for the node with these ``values``, or None.
 
     It is a variable of the node's partner: the node in GROUP that belongs to the same participant.
@@ -148,7 +159,7 @@ def _partner_problem(
     partner_values = all_nodes[values[partner_key]]
     if variable not in partner_values:
         available = [f"${group_name}.{key}" for key in partner_values if not key.endswith(".")]
-        return f"unknown variable '{match[0]}'{nearest_or_all(match[0], available)}"
+        return unknown_name(f"unknown variable '{match[0]}'", match[0], available)
     return None
 
 

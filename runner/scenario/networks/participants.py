@@ -15,7 +15,7 @@ from runner.scenario.document.parse_context import Context
 from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.model import Group
 from runner.scenario.networks.groups import ParsedGroup
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, unknown_name
 
 
 class ParticipantFields(Values):
@@ -73,6 +73,17 @@ def read_participants(
     fields = validate_model(ParticipantFields, mapping, loc, context.report, what="'participants'")
     if fields is None or not groups or any(group.validated is None for group in groups):
         return groups
+    if len(groups) < len(ensure_list(network.get("nodes"))):  # the others have been reported
+        return groups
+    group_names = [group.name for group in groups]
+    for name in fields.of:
+        if name not in group_names:
+            text = f"'participants' lists '{name}', which is not a group"
+            if not any((*group.loc, "group") in context.report.dropped for group in groups):
+                context.report.add(
+                    (*loc, "of") if raw is mapping else loc, unknown_name(text, name, group_names)
+                )
+            return groups
     layers = {
         group.name: group.validated
         for group in groups
@@ -115,10 +126,6 @@ def _check_declaration(
     """
     group_names = [group.name for group in groups]
     for name in fields.of:
-        if name not in group_names:
-            raise _Invalid(
-                f"'participants' lists '{name}', which is not a group{nearest_or_all(name, group_names)}"
-            )
         if group_names.count(name) > 1:
             raise _Invalid(f"several groups are called '{name}': give each a name of its own")
         if any(group.name == name and group.validated and group.validated.helper for group in groups):

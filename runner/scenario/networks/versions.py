@@ -45,12 +45,12 @@ def check_versions(
             continue
         if version.bugs is not None:
             context.report.add((*version_loc, "bugs"), "'bugs' requires 'use: devnet'", key=True)
-        if not version.run and not version.env:
+        elif not version.run and not version.env:
             text = (
                 f"version '{name}' is identical to the initial version: give it a 'run' or an 'env' of its "
                 "own"
             )
-            context.report.add(version_loc, text, key=True)
+            context.report.add(version_loc, text, key=True, depends_on=("network.nodes.use",))
 
 
 def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
@@ -71,7 +71,7 @@ def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], 
         else:
             hint = available(list(known_versions))
         unknown = UnknownName(f"there is no version '{fault.to}'", fault.to, list(known_versions), hint)
-        context.report.add((*parsed.loc, parsed.kind, "to"), unknown)
+        context.report.add((*parsed.loc, parsed.kind, "to"), unknown, depends_on=("network.nodes.version*",))
 
 
 def _check_planned_halt(parsed: ParsedStep, context: Context) -> None:

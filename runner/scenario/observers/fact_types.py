@@ -8,7 +8,7 @@ from typing import Any, Literal, NamedTuple
 
 from faults.bounds import Incomparable, compare, threshold
 from faults.field_names import names_version
-from faults.fields import NUMBER, Bound, Relative
+from faults.fields import NUMBER, Bound, Relative, parse_bound
 from runner.judge.observed import builtin_facts
 from runner.observers.facts import AGE, is_declared_timestamp, points_of
 from runner.scenario.model import Observe
@@ -119,9 +119,10 @@ def _relative_error(
         return ""
     offset = Bound(fact, "<=", relative.offset)
     if isinstance(relative.offset, str) and threshold(offset, units) is None:
-        return (
-            f"'{relative.offset}' is not a number: write 'before + 10', 'before + 64MiB' or '110% of before'"
-        )
+        offsets = ("10", "64MiB", "50ms")
+        valid = [one for one in offsets if not type_error(parse_bound(f"{fact} <= {one}"), types, units)]
+        examples = "".join(f"'before + {one}' or " for one in valid[:2])
+        return f"'{relative.offset}' is not a number: write {examples}'110% of before'"
     return type_error(offset, types, units)
 
 

@@ -186,7 +186,7 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
         else raw
     )
     fields = validate_model(ObserveFields, verbatim, loc, context.report, what="'observe'")
-    if fields is None:
+    if fields is None or (*loc, "use") in context.report.dropped:
         return None
     collect(fields, verbatim, loc, context)  # records the names that it refers to, for checking later
     if fields.every is not None:

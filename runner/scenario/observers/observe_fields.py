@@ -299,7 +299,8 @@ def check(
     remedy = "make 'observe' a list of two items" if needs_facts else "make two steps"
     _check_keys_for_kind(raw, kind, report, split_remedy=remedy)
     _check_graphs(fields, kind, report)
-    if kind != "log":  # a log query's facts come from its pattern instead
+    # A log query's facts come from its pattern instead.
+    if kind != "log" and (*loc, "facts") not in context.report.dropped:
         _check_units(fields, report)
     if needs_facts and kind != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
         report(
@@ -307,7 +308,8 @@ def check(
             key=False,
         )
     if kind not in ("log", "command", "program") and not (raw.get("ports") or ports):
-        report(f"'{kind}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
+        text = f"'{kind}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
+        context.report.add(loc, text, depends_on=("network.nodes.ports*",) if needs_facts else ())
     if kind == "log":
         _check_pattern(fields.log or "", report)
     if any(QUERIED_HEIGHT in argument for argument in fields.program or ()):
@@ -316,7 +318,8 @@ def check(
         _check_grpc(fields, report)
     if kind == "prometheus":
         _check_series(fields.facts or {}, report)
-    _check_height_placeholder(fields, raw, kind, report)
+    if (*loc, "facts") not in context.report.dropped:
+        _check_height_placeholder(fields, raw, kind, report)
     for name, path in facts_of(fields, raw).items():
         if HTTP_STATUS in str(path) and not ("accept" in raw and isinstance(path, str)):
             text = (

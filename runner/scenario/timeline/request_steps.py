@@ -20,9 +20,8 @@ from runner.scenario.problems import Loc, unknown_name
 def read_operations(raw: Any, loc: Loc, context: Context) -> dict[str, Request]:
     """Parse ``network.operations``, and make them known to the steps."""
     if raw is not None and not isinstance(raw, dict):
-        context.report.add(
-            loc, "'operations' must map names to requests, such as {compact: {http: /compact}}"
-        )
+        example = "{compact: {http: /compact, ports: {api: 2379}}}"
+        context.report.add(loc, f"'operations' must map names to requests, such as {example}")
         return {}
     declared = {
         str(name): _read_operation(str(name), raw_operation, (*loc, name), context)
@@ -43,7 +42,9 @@ def _read_operation(name: str, raw: Any, loc: Loc, context: Context) -> Request 
         text = f"'{name}' is not a valid name: use lowercase letters, digits, _ and -, starting with a letter"
         context.report.add(loc, text, key=True)
     elif not isinstance(raw, dict):
-        context.report.add(loc, "an operation must be a request, such as {http: /compact, post: {}}")
+        context.report.add(
+            loc, "an operation must be a request, such as {http: /compact, post: {}, ports: {api: 2379}}"
+        )
     elif "operation" in raw:
         text = "an operation cannot refer to another: give it one of http, rpc, grpc and command"
         context.report.add((*loc, "operation"), text, key=True)
@@ -71,7 +72,7 @@ def read_request(request: Request, lasting: Duration | str | None, loc: Loc, con
     for_loc = (*loc[:-1], "for")  # ``for`` is a sibling of ``request`` in the step
     if lasting is not None and request.undo is None:
         text = "'request' takes no 'for' without 'undo': it runs until it finishes or reaches its 'timeout'"
-        context.report.add(for_loc, text, key=True)
+        context.report.add(for_loc, text, key=True, depends_on=("network.operations.undo",))
     elif isinstance(lasting, Duration) and not lasting.is_protocol:
         if undo:  # an invalid ``undo`` has already been reported
             request = request.reversed_by(Reversal(undo, lasting.seconds()))
@@ -97,7 +98,8 @@ def _declared_operation(name: str, loc: Loc, context: Context) -> Request | None
     """Return the network's operation of this name, and report a name that is not declared."""
     if name not in context.operations:
         text, remedy = f"the network has no operation '{name}'", ": declare it in 'network.operations'"
-        context.report.add(loc, unknown_name(text, name, sorted(context.operations), if_none=remedy))
+        unknown = unknown_name(text, name, sorted(context.operations), if_none=remedy)
+        context.report.add(loc, unknown, depends_on=("network.operations",))
     return context.operations.get(name)
 
 

@@ -12,12 +12,13 @@ from typing import Any
 
 from faults.fault import ChoiceError, NodeInfo, Pool, Undecided
 from faults.fields import Duration
+from faults.twins import Twins
 from runner.networks.base import describe_nodes
 from runner.scenario.document.name_resolution import Names
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Network, Step
 from runner.scenario.networks.network import ParsedNetwork, members
-from runner.scenario.problems import Loc
+from runner.scenario.problems import Loc, unknown_name
 from runner.scenario.timeline.steps import ParsedStep
 
 
@@ -56,10 +57,14 @@ def check_choices(
             )
             error_cache[key] = _selection_error(parsed, pool)
         message = error_cache[key]
+        if message and isinstance(twins := parsed.step.fault, Twins) and twins.spares not in names.groups:
+            unknown = unknown_name(f"there is no group '{twins.spares}'", twins.spares, names.groups)
+            context.report.add((*parsed.loc, parsed.kind, "spares"), unknown)
+            continue
         if message is None:
             continue
         # Do not repeat a problem that another check reports.
-        loc = _error_location(parsed)
+        loc = _error_location(parsed, is_empty=message.endswith("no node matches"))
         if not context.report.found_at(loc) and not _has_unknown_target(parsed, names, context):
             context.report.add(loc, message)
 
@@ -119,12 +124,12 @@ def _has_unknown_target(parsed: ParsedStep, names: Names, context: Context) -> b
     )
 
 
-def _error_location(parsed: ParsedStep) -> Loc:
-    """Locate the fault's ``pick``, ``sides`` or ``of`` key, falling back to the fault itself."""
+def _error_location(parsed: ParsedStep, *, is_empty: bool) -> Loc:
+    """Locate the key that most likely made the selection fail, falling back to the fault itself."""
     raw = parsed.raw.get(parsed.kind)
     fault_loc = (*parsed.loc, parsed.kind)
     if isinstance(raw, Mapping):
-        for key in ("pick", "sides", "of"):
+        for key in ("zone", "host", "label", "pick", "sides", "of") if is_empty else ("pick", "sides", "of"):
             if key in raw:
                 return (*fault_loc, key)
     return fault_loc

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from runner.scenario.checks.expectations import ParsedExpectation
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Abort, All, Is, Not, That
-from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.problems import Loc, unknown_name
 from runner.scenario.timeline.steps import ParsedStep
 from runner.workload.config import Workload
 
@@ -40,8 +40,8 @@ def check_workload_predicates(loads: Sequence[Workload], context: Context) -> No
         if not loads:
             context.report.add(loc, f"'{predicate.name}' needs a workload: add a 'workload' section")
         elif not matching:
-            hint = nearest_or_all(str(predicate.load), [workload.name for workload in loads])
-            context.report.add(loc, f"there is no workload '{predicate.load}'{hint}")
+            text, names = f"there is no workload '{predicate.load}'", [workload.name for workload in loads]
+            context.report.add(loc, unknown_name(text, str(predicate.load), names))
         elif not applicable and predicate.registers:  # it applies only to register workloads
             text = f"'{predicate.name}' needs a register workload, and '{matching[0].name}' is none"
             context.report.add(loc, f"{text}: use a preset such as etcd-register, or add 'register'")

@@ -43,7 +43,9 @@ def parse_request(
     kind = next((candidate for candidate in REQUEST_KINDS if getattr(fields, candidate) is not None), None)
     if kind is None:
         if not context.report.found_within(loc):  # no problem has been reported for this request yet
-            context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
+            context.report.add(
+                loc, f"a request needs one of {', '.join(REQUEST_KINDS)}", depends_on=("workload.send.use",)
+            )
         return None
     _check_keys(kind, raw, loc, context)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))

@@ -53,7 +53,7 @@ def test_plan_reports_whether_the_twins_exceed_the_fault_bound_f(old, new, quoru
     [
         ("[n4]", "[n9]", "cannot duplicate 'n9'"),
         ("[n4]", "[n2, n3, n4]", "it needs 3"),
-        ("spares: spares", "spares: other", "has 0 spare nodes"),
+        ("spares: spares", "spares: other", "there is no group 'other'"),
         ("waits: true, ", "", "add 'waits: true'"),
         ("[key]", "[../key]", "inside the node's data folder"),
         ("9s", "rest", "fixed duration"),

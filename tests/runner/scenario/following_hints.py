@@ -28,8 +28,9 @@ def followed(text, problem):
         replacement = hint[2].replace("' and '", ", ")
     elif hint := re.search(r"(?:did you mean|the closest name is) '([^']+)'", message):
         quoted = re.findall(r"'\$?([^']+)'", message[: hint.start()])
-        word = next(one for one in reversed(quoted) if one in node.value)
-        replacement = text[node.start_mark.index : node.end_mark.index].replace(word, hint[1])
+        source = text[node.start_mark.index : node.end_mark.index]
+        word = next(one for one in reversed(quoted) if one in source)
+        replacement = source.replace(word, hint[1].lstrip("$"))
     elif hint := re.search(r"\(did you mean (\S+)\?\)", message):
         replacement = hint[1]
     else:

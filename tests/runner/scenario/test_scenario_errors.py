@@ -72,7 +72,7 @@ STEPS = {
     "a share that is nobody": ("{at: 1s, for: 5s, kill: {of: n1, pick: «30%}}", "rounds to zero nodes"),
     "more than there are": ("{at: 1s, for: 5s, kill: {pick: «9}}", "only 5"),
     "everybody by pick": ("{at: 1s, for: 5s, kill: {pick: «5}}", "omit 'pick'"),
-    "a zone that nobody is in": ("{at: 1s, for: 5s, kill: «{zone: mars}}", "no node matches"),
+    "a zone that nobody is in": ("{at: 1s, for: 5s, kill: {zone: «mars}}", "no node matches"),
     "a node on no side": ("{at: 1s, for: 5s, partition: {sides: «[1, 2]}}", "no side"),
     "a node on two sides": ("{at: 1s, for: 5s, partition: {sides: «{x: n1, y: [n1, n2], z: rest}}}", "n1"),
     "no short form": ("{at: 1s, for: 5s, eclipse: «n1}", "takes a mapping of its fields: {of, peers"),

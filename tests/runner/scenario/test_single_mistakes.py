@@ -3,9 +3,11 @@
 import json
 import random
 import re
-from functools import reduce
+from functools import cache, reduce
+from itertools import islice
 from operator import getitem
 from pathlib import Path
+from zlib import crc32
 
 import pytest
 
@@ -14,9 +16,10 @@ from runner.scenario.document import yaml_parser
 
 from .following_hints import followed
 
-SAMPLES = sorted((Path(__file__).parent / "samples").glob("*.yaml"))
-PER_SAMPLE = 3
-DECLARATIONS = {"name", "names", "group", "zones", "save", "version"}
+HERE = Path(__file__).parent
+FILES = sorted([*(HERE / "samples").glob("*.yaml"), *(HERE.parents[2] / "scenarios").rglob("*.yaml")])
+PER_MISTAKE = 16
+DECLARATIONS = {"name", "names", "group", "zones", "save", "version", "found"}
 FREE_KEYS = {"parameters", "define", "units", "lists", "ports", "facts", "versions", "sides", "labels"}
 EVERYDAY_WORDS = ("wait", "expect", "target", "time", "type", "port", "steps", "node", "delay", "after")
 
@@ -49,7 +52,8 @@ def is_keyword(loc):
 
 
 def misspelt_key(data, loc, rng):
-    return is_keyword(loc) and renamed(data, loc, typo(loc[-1], rng))
+    is_declaration = loc[-2:-1] in (("operations",), ("zones",), ("graphs",))
+    return is_keyword(loc) and not is_declaration and renamed(data, loc, typo(loc[-1], rng))
 
 
 def guessed_key(data, loc, rng):
@@ -76,26 +80,68 @@ def mistyped_value(data, loc, rng):
     return loc[0] != "parameters" and changed(data, loc, rng.choice([None, [[1]], -1.5]))
 
 
-def failures(sample, mistake, count):
-    document, rng = yaml_parser.read(sample.read_bytes(), ""), random.Random(sample.name)
-    mutants = [one for loc in document.values if loc and (one := mistake(document.data, loc, rng))]
-    for data, loc in rng.sample(mutants, min(count, len(mutants))):
-        text = json.dumps(data, indent=1)
-        problems = load(text, file=str(sample)).problems
-        positions = yaml_parser.read(text, "").values
-        lines = {position.line for path, position in positions.items() if path[: len(loc)] == loc}
-        if mistake in (misspelt_value, mistyped_value):  # a selector or list is judged as a whole
-            lines |= {positions[loc[:-1]].line, positions[loc[:-2]].line}
-        if len(problems) > 1 or any(one.line not in lines for one in problems):
-            yield loc, at(data, loc), [one.message for one in problems]
-        elif problems and ", but then" not in problems[0].message:
-            repaired = followed(text, problems[0])
-            if repaired and (remaining := load(repaired, file=str(sample)).problems):
-                yield loc, at(data, loc), [one.message for one in problems + remaining]
+MISTAKES = [misspelt_key, guessed_key, outdented_key, misspelt_value, mistyped_value]
 
 
-@pytest.mark.parametrize(
-    "mistake", [misspelt_key, guessed_key, outdented_key, misspelt_value, mistyped_value]
-)
+@cache
+def content(file):
+    """Return the file's data, with its network file included so that mutations reach both."""
+    data = yaml_parser.read(file.read_bytes(), "").data
+    if isinstance(data, dict) and "driver" in data:
+        return {"seatrial": 2, "network": data}
+    if not isinstance(data, dict) or "seatrial" not in data or "gate" in data:
+        return {}
+    if isinstance(data["network"], str):
+        return data | {"network": content(file.parent / data["network"])["network"]}
+    return data
+
+
+@cache
+def is_valid(file):
+    return not load(content(file), file=str(file)).problems
+
+
+def paths(data, loc=()):
+    for key in data if isinstance(data, dict) else range(len(data)) if isinstance(data, list) else ():
+        yield *loc, key
+        yield from paths(data[key], (*loc, key))
+
+
+def mutants(mistake, seed=0):
+    """Yield one mutant for each field. The order is by hash, so that a new file barely changes the sample."""
+    sites = {}
+    for file in FILES:
+        for loc in paths(content(file)):
+            field = [seed, mistake.__name__, *(key if isinstance(key, str) else 0 for key in loc)]
+            label = f"{field}{file.parent.name}/{file.name}{loc}"
+            sites.setdefault(crc32(str(field).encode()), []).append((crc32(label.encode()), file, loc))
+    for field in sorted(sites):
+        rank, file, loc = min(sites[field])
+        if (mutant := mistake(content(file), loc, random.Random(rank))) and is_valid(file):
+            yield file, *mutant
+
+
+def failure(mistake, file, data, loc):
+    text = json.dumps(data, indent=1)
+    problems = load(text, file=str(file)).problems
+    if all("is never used" in one.message for one in problems):  # the new value is itself valid
+        return None
+    positions = yaml_parser.read(text, "").values
+    lines = {position.line for path, position in positions.items() if path[: len(loc)] == loc}
+    if mistake in (misspelt_value, mistyped_value):  # a selector or list is judged as a whole
+        lines |= {positions[loc[:-1]].line, positions[loc[:-2]].line}
+    if len(problems) > 1:
+        return "several errors", problems
+    if problems[0].line not in lines:
+        return "wrong line", problems
+    repaired = ", but then" not in problems[0].message and followed(text, problems[0])
+    if repaired and (remaining := load(repaired, file=str(file)).problems):
+        return "wrong hint", problems + remaining
+    return None
+
+
+@pytest.mark.parametrize("mistake", MISTAKES)
 def test_one_mistake_gives_one_error_whose_hint_works(mistake):
-    assert not [(one.name, *failure) for one in SAMPLES for failure in failures(one, mistake, PER_SAMPLE)]
+    sample = list(islice(mutants(mistake), PER_MISTAKE))
+    assert len(sample) == PER_MISTAKE
+    assert not [(loc, found) for file, data, loc in sample if (found := failure(mistake, file, data, loc))]
