@@ -9,7 +9,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Literal
 
-from faults.fields import Targets
+from faults.fields import Targets, as_list
 from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, Unsupported
 from runner.campaigns.gate.candidate.resync import wipe_each_group
 from runner.networks.drivers import driver_keys, is_disposable
@@ -75,8 +75,26 @@ def _disk(draft: Draft) -> None:
     names_data = re.search(r"\$\{?data\b", str(draft.raw_network))
     if not (is_known or (names_data and driver_keys(draft.network.driver).starts_nodes)):
         raise Unsupported("no node is given a data folder, such as $data")
-    if draft.network.recovery and any("power_loss" in step for step in draft.steps):
-        draft.sets["recovery"] = f"{draft.network.recovery.seconds(draft.network.units) + REGROWTH_S:.0f}s"
+    if any("power_loss" in step for step in draft.steps):
+        _prepare_power_loss(draft)
+
+
+def _prepare_power_loss(draft: Draft) -> None:
+    """Flush the files of a node's first start, such as its keys, as a kernel would have done long ago."""
+    network = draft.network
+    if network.recovery:
+        draft.sets["recovery"] = f"{network.recovery.seconds(network.units) + REGROWTH_S:.0f}s"
+    if driver_keys(network.driver).starts_nodes:
+        flush = {
+            "of": [group.name for group in draft.groups],
+            "run": ["sync", "-f", "$data"],
+            "after": "start",
+        }
+        setup = draft.raw_network.get("setup", [])
+        if setup and isinstance(setup, list):
+            draft.sets[f"network.setup.{len(setup)}"] = flush
+        else:
+            draft.sets["network.setup"] = [*as_list(setup), flush]
 
 
 def _containers(draft: Draft) -> None:
