@@ -228,6 +228,8 @@ class Result:
     """The capability that a host lacked, if the trial was refused for that."""
     obstacle: str = field(default="", compare=False, kw_only=True)
     """Why the trial ended before its first fault, if the network cannot be judged."""
+    cannot_start: bool = field(default=False, compare=False, kw_only=True)
+    """Whether its network never came close to a steady state, so that a repeat is unlikely to help."""
     switched_off: tuple[NotChecked, ...] = field(default=(), compare=False, kw_only=True)
     overdue_stops: tuple[StopVerdict, ...] = field(default=(), compare=False, kw_only=True)
     failed_checks: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)

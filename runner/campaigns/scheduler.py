@@ -9,6 +9,7 @@ from pathlib import Path
 
 from runner.campaigns import resume
 from runner.campaigns.gate.candidate.regressions import first_failures
+from runner.campaigns.gate.candidate.rules import is_futile
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.gate.state import decision_of
@@ -239,7 +240,7 @@ class CampaignScheduler:
 
     def _pending_trials(self) -> list[GateTrial]:
         """Return the trials that have yet to start, and set ``ended_by`` if the time limit has passed."""
-        goes_on = self._run_all and not any(one.obstacle and not one.starved for one in self.results)
+        goes_on = self._run_all and not is_futile(self._gate, self.results)
         if self.ended_by or (self._decision.is_settled and not goes_on):
             return []
         running = self._pool.running

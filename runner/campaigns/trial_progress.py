@@ -8,29 +8,37 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
+from textwrap import shorten
 
 from runner.campaigns.model import GateTrial
 from runner.records.run_directory import RunDirectory
 
 EVERY_S = 20.0
-_EVENT = re.compile(rb'"event": ?"(steady|step|heal)"')
+MAX_AWAITED_CHARS = 160
+_EVENT = re.compile(rb'"event": ?"(steady|step|heal|progress)"')
 
 
 @dataclass
 class _Position:
     offset: int = 0
     phase: str = "starting"
+    awaited: str = ""
 
     def advance(self, run: Path) -> str:
         with suppress(OSError, ValueError, LookupError), RunDirectory(run).journal.open("rb") as journal:
             journal.seek(self.offset)
             while (line := journal.readline()).endswith(b"\n"):
                 self.offset += len(line)
-                if match := _EVENT.search(line, 0, 120):
-                    self.phase = (
-                        "final checks" if match[1] == b"heal" else json.loads(line).get("step", "steady")
-                    )
+                if _EVENT.search(line, 0, 120):
+                    self._note(json.loads(line))
         return self.phase
+
+    def _note(self, event: Mapping[str, str]) -> None:
+        if event["event"] == "progress":
+            self.awaited = event.get("awaited", self.awaited)
+        else:
+            self.phase = "final checks" if event["event"] == "heal" else event.get("step", "steady")
+            self.awaited = ""
 
 
 class TrialProgress:
@@ -47,4 +55,6 @@ class TrialProgress:
         self._due_s = elapsed_s + EVERY_S
         self._positions = {run: self._positions.get(run) or _Position() for run in runs.values()}
         phases = (f"{trial.series} ({self._positions[run].advance(run)})" for trial, run in runs.items())
-        return f"{elapsed_s // 60:.0f}:{int(elapsed_s % 60):02}  running {', '.join(phases)}"
+        line = f"{elapsed_s // 60:.0f}:{int(elapsed_s % 60):02}  running {', '.join(phases)}"
+        awaited = [one.awaited for one in self._positions.values()]
+        return f"{line}: {shorten(awaited[0], MAX_AWAITED_CHARS)}" if all(awaited) else line

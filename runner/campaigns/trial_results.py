@@ -92,6 +92,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     return replace(
         result,
         obstacle=detail if cause == "unjudgeable" else "",
+        cannot_start=cause in ("node_not_ready", "not_created", "never_steady"),
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
         failed_start=_was_ended_by_network(verdict, end_reason, cause) and not reached_steady_state,

@@ -33,7 +33,7 @@ from runner.plan.control_trial import without_faults
 from runner.plan.model import Plan
 from runner.plan.planner import PlanError, make
 from runner.plan.render.formats import as_json
-from runner.records.events.run import KeptEvent
+from runner.records.events.run import EndCause, KeptEvent
 from runner.records.events.writing import emit
 from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import DirectoryError, RunDirectory, folder_name
@@ -44,6 +44,10 @@ from runner.scenario.model import Scenario
 
 Keep = Literal["never", "always", "on_violation"]
 Listener = Callable[[Mapping[str, Any]], None]
+_REMEDIES: Mapping[EndCause, str] = {
+    "node_not_ready": "correct the group's 'ready', or raise 'ready.within' if the log shows a slow start",
+    "not_created": "remove that cause; 'seatrial doctor' checks this host",
+}
 
 
 @dataclass(frozen=True)
@@ -189,7 +193,8 @@ def _execute(
     except (PreflightError, Missing) as error:
         return _refused(error, live.tear_down(), directory)
     except (NetworkError, LinkError) as error:
-        live.end("error", str(error), error.cause if isinstance(error, NetworkError) else "")
+        cause: EndCause = error.cause if isinstance(error, NetworkError) else ""
+        live.end("error", str(error), cause, _REMEDIES.get(cause, ""))
     except BaseException as error:  # clean up and close the journal before the exception propagates
         live.end("error", f"internal error: {error!r}")
         live.heal()

@@ -94,7 +94,8 @@ class SteadyStateWait:
         self._begins_at = None
         # An externally controlled run may temporarily lose a steady state that it had reached.
         if state.failed and not live.run_control.tolerates_unsteady(now):
-            live.end("abort", f"the steady state was not reached: {state.reason}", remedy=state.remedy)
+            cause: EndCause = "never_steady" if state.was_never_met else ""
+            live.end("abort", f"the steady state was not reached: {state.reason}", cause, state.remedy)
         else:
             self._announce(now, workload_reason or state.reason)
 

@@ -52,6 +52,8 @@ def _timeout_error(driver: Driver, ready: Ready, names: list[str], folder: Path)
     first = names[0]
     # For an HTTP check, query that node once more, in case it has a specific problem to report.
     cause = _http_failures(driver, ready, [first], folder).get(first) if ready.http else None
+    if ready.port is not None and (ports := sorted(_listening(driver, [first]).get(first, ()))):
+        cause = f"{describe_failure(ready)}, but {first} listens on {', '.join(map(str, ports[:8]))}"
     listing = ", ".join(names[:5]) + (" …" if len(names) > 5 else "")
     detail = f"{cause or describe_failure(ready)}{_log_hint(driver, first)}"
     return NetworkError(f"{listing} not ready within {ready.within}: {detail}").caused_by("node_not_ready")
@@ -66,14 +68,17 @@ def unready(
     previous starts or has already been searched. ``folder`` is the base of relative certificate paths.
     """
     if ready.port is not None:
-        # ``eye`` addresses the agents' monitor processes.
-        listening = driver.link.request("sockets", eye=True, nodes=names)["listening"]
+        listening = _listening(driver, names)
         return [node for node in names if ready.port not in listening.get(node, ())]
     if ready.log is not None:
         logs = _logs(driver, names, ready.log, read)
         read |= {name: log["read"] for name, log in logs.items()}
         return [node for node in names if node not in logs or not logs[node]["found"]]
     return list(_http_failures(driver, ready, names, folder))
+
+
+def _listening(driver: Driver, names: list[str]) -> Mapping[str, list[int]]:
+    return dict(driver.link.request("sockets", eye=True, nodes=names)["listening"])
 
 
 def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path) -> dict[str, str]:

@@ -111,7 +111,7 @@ def _probe_live(
 
     with Stop() as stop, LiveRun(plan, directory, lease_s=None, listener=listen, stop=stop) as live:
         try:
-            progress(f"{scenario.name}: waiting for the nodes")
+            progress("waiting for the nodes")
             live.bring_up()
             if live.has_ended:
                 raise NetworkError(live.why)

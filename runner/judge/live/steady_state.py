@@ -47,6 +47,7 @@ class SteadyStatus:
     learnt: Mapping[str, float] = field(default_factory=dict)
     standstill: Standstill | None = None
     remedy: str = ""
+    was_never_met: bool = False
 
 
 @dataclass
@@ -57,6 +58,7 @@ class _Streak:
     last: Finding = NOTHING_SEEN
     broken_at: float = -inf
     unmet: Finding = NOTHING_SEEN
+    was_met: bool = False
 
     def feed(self, t: float, finding: Finding) -> None:
         """Record a result. Anything but held ends the streak."""
@@ -64,7 +66,7 @@ class _Streak:
         if finding.answer is not Answer.HELD:
             self.since, self.broken_at, self.unmet = None, t, finding
         elif self.since is None:
-            self.since = t
+            self.since, self.was_met = t, True
 
 
 class SteadyState:
@@ -146,7 +148,9 @@ class SteadyState:
             return SteadyStatus(reached=True)
         deadline = (self._run.history.first_sample or now) + within_s
         if now > deadline and (streak.since is None or streak.since > deadline):
-            return self._failure(expectation, streak.unmet, within_s)
+            return replace(
+                self._failure(expectation, streak.unmet, within_s), was_never_met=not streak.was_met
+            )
         if streak.since is None:
             return SteadyStatus(reached=False, reason=streak.last.reason)
         reason = f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"

@@ -25,9 +25,16 @@ def waiver_advice(switched_off: Iterable[NotChecked]) -> list[str]:
         by_reason.setdefault(one.reason, {})[one] = None
     return [
         f"{reason} before the faults, which switched off {' and '.join(map(check_name, checks))}; "
-        f"if that is normal, add this to the network file: {waive_line(checks)}"
+        f"{_repair(next(iter(checks)))}; "
+        f"to accept the gap, add this to the network file: {waive_line(checks)}"
         for reason, checks in by_reason.items()
     ]
+
+
+def _repair(one: NotChecked) -> str:
+    if one.check == "connected":
+        return "nodes that peer over UDP need udp: {ports: [PORT], idle: 10s}"
+    return f"'seatrial probe' shows the responses to {'its query' if one.fact else 'the workload'}"
 
 
 def check_name(one: NotChecked) -> str:

@@ -120,7 +120,7 @@ class NoCrash(NodePredicate, name="no_crash"):
 
 def _hint(crash: Crash) -> str:
     is_plain_error = crash.in_stop and not crash.program and crash.code in (1, 255)
-    return "; if that code is normal, list it in 'stop.clean_codes'" * is_plain_error
+    return f"; if that code is normal, give its group stop: {{clean_codes: [{crash.code}]}}" * is_plain_error
 
 
 def _is_in_window(view: View, crash: Crash) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from math import ceil
 
 from runner.judge.decision import time_alignment
@@ -16,6 +17,8 @@ from runner.predicates.service.serves import Serves, evaluation_time
 from runner.predicates.service.workload import MIN_REQUESTS, recent_s
 from runner.predicates.service.workload_coverage import unacknowledged_remedy
 from runner.workload.history import WorkloadHistory, tally
+
+_FAILURE_WORDS = {"refused": "its port refuses the connection"}
 
 
 class RunningUp(Up):
@@ -58,7 +61,9 @@ class EachServes(Serves):
             return Evidence(pending=Gap("too few requests were due yet", "increase the workload's 'rate'"))
         if not any(requests.acknowledged for requests in recent.values()):
             remedy = unacknowledged_remedy(load, view)
-            return Evidence(counterexample="no node acknowledges a request", remedy=remedy)
+            failures = sum((load.streams[node].failure_reasons for node in recipients), Counter[str]())
+            commonest = "".join(f" ({_FAILURE_WORDS.get(text, text)})" for text, _ in failures.most_common(1))
+            return Evidence(counterexample=f"no node acknowledges a request{commonest}", remedy=remedy)
         nodes: dict[str, NodeEvidence] = {
             node: (Observed.MATCH, "responds to requests")
             if requests.acknowledged or requests.rejected == requests.due

@@ -201,7 +201,7 @@ class HealedEvent(Stamped):
     left: Sequence[str]
 
 
-EndCause = Literal["", "node_exited", "node_not_ready", "unjudgeable"]
+EndCause = Literal["", "node_exited", "node_not_ready", "not_created", "never_steady", "unjudgeable"]
 """What ended a run before its first fault; empty for any other end."""
 
 

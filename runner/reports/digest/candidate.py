@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from runner.reports.digest.model import Item, Mark, Record
 
@@ -25,6 +25,15 @@ def regression_items(gate: Record) -> Iterator[Item]:
         if names := [one["scenario"] for one in gate.get("regressions", ()) if one["failure"] == comparison]:
             text = template.format(previous=_previous(gate["candidate"]), scenarios=", ".join(names))
             yield Item(Mark.NOTE, text + ", because it stops at the halt" * gate["candidate"]["at_halt"])
+
+
+def skip_items(gate: Record) -> Iterator[Item]:
+    """Give the line for a protocol whose members cannot return with an empty disk, if only that failed."""
+    failed = [one for one in gate["trials"] if one["verdict"] == "violated"]
+    is_new = any(one["failure"] == "new" for one in gate.get("regressions", ()))
+    if {one["series"] for one in failed} == {"resync"} and not is_new:
+        advice = "if a wiped node cannot rejoin by design, add this to the network file: skip: {resync: WHY}"
+        yield Item(Mark.NOTE, advice)
 
 
 def passed_items(gate: Record) -> Iterator[Item]:
@@ -56,3 +65,13 @@ def untried_items(gate: Record) -> Iterator[Item]:
         parts.append(", ".join((*with_versions, *_BEYOND_THE_GATE)))
     if parts:
         yield Item(Mark.SKIPPED, f"never tried: {'; '.join(parts)}")
+
+
+def with_outages_joined(not_checked: Sequence[Record]) -> list[Record]:
+    """Join the faults that ended during an outage, without the advice to edit the gate's own steps."""
+    outages = [one for one in not_checked if one["cause"] == "open_outage"]
+    joint = {
+        "reason": "a fault ended before the quorum was seen to resume its work",
+        "scenarios": sorted({name for one in outages for name in one["scenarios"]}),
+    }
+    return [one for one in not_checked if one not in outages] + [{**one, **joint} for one in outages[:1]]

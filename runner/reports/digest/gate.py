@@ -44,6 +44,16 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
         items = [Item(Mark.UNKNOWN, text) for text in obstacles]
         return Digest(gate["answer"], gate["gate"], "no trial could be judged", items)
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
+    is_unjudged = gate["answer"] == "cannot tell" and all(
+        one["verdict"] == "inconclusive" for one in gate["trials"]
+    )
+    if (
+        "candidate" in gate
+        and is_unjudged
+        and failures
+        and not (gate.get("ended_by") or gate.get("incidents"))
+    ):
+        return Digest(gate["answer"], gate["gate"], "no trial could be judged", failures)
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
         items = _with_versions(items, gate)
@@ -74,7 +84,8 @@ def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     if gate["answer"] == "do not launch":  # a defect from before the faults may be the cause
         checks = (rule for rule in gate["rules"] if rule["rule"] == "checks")
         refusals += (Item(Mark.WARNING, text) for rule in checks for text in rule["evidence"])
-    return [*refusals, *candidate.regression_items(gate), *others, *candidate.passed_items(gate)]
+    notes = [*candidate.regression_items(gate), *candidate.skip_items(gate)]
+    return [*refusals, *notes, *others, *candidate.passed_items(gate)]
 
 
 def trial_name(trial: Record) -> str:
@@ -215,7 +226,9 @@ def _omitted(gate: Record) -> Iterator[Item]:
     else:
         for one in gate.get("left_out", ()):
             yield Item(Mark.SKIPPED, f"left out {one['scenario']}: {one['reason']}")
-    yield from _by_scenarios(gate, gate.get("not_checked", ()), omissions.not_checked_items)
+    unchecked = gate.get("not_checked", ())
+    unchecked = candidate.with_outages_joined(unchecked) if "candidate" in gate else unchecked
+    yield from _by_scenarios(gate, unchecked, omissions.not_checked_items)
     yield from _by_scenarios(gate, gate.get("waivers", ()), omissions.waiver_items)
     if spots := gate.get("blind_spots"):
         defects = joined(NOUNS.get(one["defect"], one["defect"]) for one in spots)

@@ -162,8 +162,10 @@ class Substitution:
             if brace:
                 return self._expand_braces(match, loc, per_node, in_command)
             if not name:
+                message = "'$' is not followed by a name: write $$ for a literal dollar sign"
+                is_upper = text[match.end() : match.end() + 1].isupper()
                 self.report.add(
-                    loc, "'$' is not followed by a name: write $$ for a literal dollar sign", settle=True
+                    loc, message + "; a parameter's name is in lower case" * is_upper, settle=True
                 )
                 return match[0]
             expanded = self._expand_reference(match[0], name, loc, per_node, in_command)

@@ -13,3 +13,12 @@ def test_a_step_is_shown_once_its_line_is_complete_and_a_report_is_due(tmp_path)
     assert "(upgrade)" in progress.line(2 * EVERY_S, runs)
     (tmp_path / "journal.jsonl").write_text(text + "\n")
     assert "(blackout)" in progress.line(3 * EVERY_S, runs)
+
+
+def test_what_the_steady_state_awaits_is_shown_until_it_is_reached(tmp_path):
+    progress, runs = TrialProgress(), {GateTrial("crashes", 1): tmp_path}
+    text = '{"event":"progress","awaited":"n1 is silent"}\n{"event":"progress","text":"other"}\n'
+    (tmp_path / "journal.jsonl").write_text(text)
+    assert progress.line(EVERY_S, runs).endswith("n1 is silent")
+    (tmp_path / "journal.jsonl").write_text(text + '{"event":"steady"}\n')
+    assert progress.line(2 * EVERY_S, runs).endswith("(steady)")

@@ -43,11 +43,19 @@ def overdue_stops(candidate: Candidate, result: Result) -> list[StopVerdict]:
     ]
 
 
+def is_futile(gate: Gate, results: Sequence[Result]) -> bool:
+    """Return whether further trials would end before their first fault, as one already has."""
+    has_begun = any(result.began for result in results)
+    return gate.candidate is not None and any(
+        result.obstacle or (result.cannot_start and not has_begun) for result in results if not result.starved
+    )
+
+
 def cannot_be_judged(gate: Gate, results: Sequence[Result]) -> bool:
     """Return whether a launch is ruled out by what all scenarios share, such as the steady state."""
     if gate.candidate is None:
         return False
-    if any((result.switched_off or result.obstacle) and not result.starved for result in results):
+    if is_futile(gate, results) or any(result.switched_off and not result.starved for result in results):
         return True
     is_spent = sum(one.uses_allowance for one in results) > gate.rules.allowed_inconclusive(gate.trials())
     return is_spent and not any(result.counts for result in results)

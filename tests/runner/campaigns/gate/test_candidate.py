@@ -273,6 +273,34 @@ def test_an_obstacle_settles_the_gate_with_one_message():
     assert [item.text for item in digest.items] == ["too fast"]
 
 
+@pytest.mark.parametrize(
+    ("other", "starved", "is_settled"), [("", False, True), ("", True, False), ("+", False, False)]
+)
+def test_a_network_that_has_never_started_settles_the_gate(other, starved, is_settled):
+    standard = gate("a", "b", format=2, inconclusive=2, candidate=CANDIDATE)
+    trials = results("a", "?", cannot_start=True, began=False, starved=starved)
+    trials += results("b", other, began=True)
+    decision = decide(standard, trials)
+    assert (decision.answer, decision.is_settled) == ("cannot tell", is_settled)
+    digest = gate_digest(folder.to_json(standard, decision, trials, is_over=True))
+    assert (len(digest.items) == 1) == (not other)
+
+
+@pytest.mark.parametrize("setup", [[], [{"run": ["init", "$$"]}]])
+def test_the_files_of_the_first_start_are_flushed_before_the_power_loss(tmp_path, setup):
+    (scenario,) = read(tmp_path, only(tmp_path, "power-loss"), setup=setup).scenarios.values()
+    *own, flush = scenario.network.setup
+    assert ([{"run": [*one.run]} for one in own], flush.run[0], flush.after) == (setup, "sync", "start")
+
+
+@pytest.mark.parametrize(("other", "is_suggested"), [("+", True), ("-", False)])
+def test_a_refusal_only_for_the_resync_gives_the_line_that_skips_it(other, is_suggested):
+    standard = gate("resync", "b", format=2, candidate=CANDIDATE)
+    trials = results("resync", "-") + results("b", other)
+    digest = gate_digest(folder.to_json(standard, decide(standard, trials), trials, is_over=True))
+    assert any("skip: {resync:" in item.text for item in digest.items) == is_suggested
+
+
 def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial():
     trials = results("a", "+", switched_off=(NotChecked("progress", "idle"),))
     decision = decide(gate("a", "b", format=2, candidate=CANDIDATE), trials)

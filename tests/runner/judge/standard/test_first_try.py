@@ -96,6 +96,13 @@ def test_a_chain_that_outruns_its_polls(monkeypatch, rate, lead, every_s, by_hei
     assert (status.reached, bool(watch.obstacles())) == (True, is_obstacle)
 
 
+@pytest.mark.parametrize("is_flaky", [False, True])
+def test_a_steady_state_that_was_met_briefly_is_worth_a_repeat(is_flaky):
+    world = World(NODES, lambda t, node: chain(t - 9 * (node == "n1" and not (is_flaky and t % 4 < 1)) + 9))
+    status = settled(world, recovery="9s")[1]
+    assert (status.failed, status.was_never_met) == (True, not is_flaky)
+
+
 @pytest.mark.parametrize(("lost_s", "remedy"), [(1, "waive"), (9, host_stalls.REMEDY)])
 def test_a_starved_host_is_blamed_before_a_waiver_is_suggested(lost_s, remedy):
     journal = Journal(World(NODES), 20, zero=None, why="abort")
