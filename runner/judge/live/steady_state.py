@@ -77,6 +77,8 @@ class SteadyState:
         self._derivation = Derivation(run.scenario) if derives and run.scenario.standard else None
         self._roles = Roles(run.scenario) if self._derivation else None
         self._derived = Derived()
+        self._confirmed_at = -inf
+        """When all expectations last held. Seatrial may go on measuring, so the deadline restarts then."""
         self._unmet_checks: list[NotChecked] = []
         self.streaks: defaultdict[str, _Streak] = defaultdict(_Streak)
 
@@ -122,6 +124,8 @@ class SteadyState:
                 pending_reasons.append(status.reason)
         if pending_reasons:
             return SteadyStatus(False, reason="; ".join(dict.fromkeys(pending_reasons)))
+        if self._derivation:
+            self._confirmed_at = now
         # All have held. Allow up to the longest ``within`` for learning the block interval.
         limits = (within_and_hold(expectation, self._run.units) for expectation in expectations)
         allowance_s = max(within for within, _ in limits)
@@ -146,11 +150,10 @@ class SteadyState:
         is_clear = sampled_at - streak.broken_at > hold_s + SLACK_S / 10
         if streak.since is not None and sampled_at - streak.since >= hold_s - SLACK_S and is_clear:
             return SteadyStatus(reached=True)
-        deadline = (self._run.history.first_sample or now) + within_s
+        deadline = max(self._run.history.first_sample or now, self._confirmed_at) + within_s
         if now > deadline and (streak.since is None or streak.since > deadline):
-            return replace(
-                self._failure(expectation, streak.unmet, within_s), was_never_met=not streak.was_met
-            )
+            failure = self._failure(expectation, streak.unmet, within_s)
+            return replace(failure, was_never_met=not streak.was_met)
         if streak.since is None:
             return SteadyStatus(reached=False, reason=streak.last.reason)
         reason = f"{expectation.name} has held for {sampled_at - streak.since:.1f} s of {hold_s:g} s"

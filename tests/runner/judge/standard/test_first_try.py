@@ -141,3 +141,14 @@ def test_deadlines_from_random_blocks_are_close_to_each_other():
 
     deadlines = [deadline_s(seed) for seed in range(8)]
     assert pstdev(deadlines) < 0.15 * fmean(deadlines)
+
+
+@pytest.mark.parametrize(("lapse_s", "is_reached"), [(3, True), (200, False)])
+def test_the_time_spent_on_timing_blocks_does_not_count_against_the_steady_state(lapse_s, is_reached):
+    observe = QUERY | {"facts": {"height": "height"}, "random": ["height"]}
+
+    def facts(t, node):
+        return {"height": 20 + int(t / 2.5) - 15 * (node == "n1" and 0 < t - 130 < lapse_s)}
+
+    watch, status = settled(World(NODES, facts), until=300, observe=observe)
+    assert (status.reached, watch.history.snapshot.t > 135) == (is_reached, True)
