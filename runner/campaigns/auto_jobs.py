@@ -43,6 +43,8 @@ _EVENT = re.compile(rb'"event": ?"(steady|host_stall|sample)"')
 class _Kind:
     cores: float = 0.0
     """The mean CPU use of its latest finished trial."""
+    start_cores: float = 0.0
+    """The highest mean CPU use of a trial up to its steady state."""
     peak_memory: int = 0
     is_measured: bool = False
     memory_margin: float = EARLY_MEMORY_MARGIN
@@ -53,6 +55,7 @@ class _Trial:
     kind: _Kind
     pid: int
     run: RunDirectory
+    began: float
     crowd: int = 1
     """The most trials that have run at once during this one, including itself."""
     cpu_s: float = 0.0
@@ -75,6 +78,8 @@ class _Trial:
                 name = match[1] if (match := _EVENT.search(line, 0, 120)) else b""
                 if name == b"steady":
                     self.steady = now, self.cpu_s
+                    start_cores = self.cpu_s / max(now - self.began, PERIOD_S)
+                    self.kind.start_cores = max(self.kind.start_cores, start_cores)
                 elif name == b"host_stall":
                     self.lost_s += json.loads(line)["lost_s"]
                 elif name and with_memory:
@@ -123,7 +128,7 @@ class AutoJobs:
         if not all(trial.kind.is_measured for trial in trials):
             return False
         budget = min(CPU_SHARE * self._host.cores, CPU_SHARE * self._host.cpus - self._foreign_cores)
-        cores = sum(trial.cores or self._cores(trial.kind) for trial in trials)
+        cores = sum(map(self._demand, trials))
         growth = sum(trial.kind.peak_memory * trial.kind.memory_margin - trial.memory for trial in trials)
         memory = self._free_memory - growth
         if not kind.is_measured:  # it may be much larger than the others, so leave it most of the machine
@@ -131,13 +136,18 @@ class AutoJobs:
         has_cpu = self._cores(kind) <= min(budget - cores, self._idle_cores)
         return has_cpu and kind.peak_memory * kind.memory_margin <= memory
 
+    def _demand(self, trial: _Trial) -> float:
+        cores = trial.cores or self._cores(trial.kind)
+        return cores if trial.steady else max(cores, trial.kind.start_cores)
+
     def _cores(self, kind: _Kind) -> float:
         running = (trial.cores for trial in self._running.values() if trial.kind is kind)
         return fmean([cores for cores in (kind.cores, *running) if cores] or [0.0])
 
     def begin(self, trial: GateTrial, pid: int, run: Path) -> None:
         """Start to measure the trial with this process and run folder."""
-        self._running[trial] = _Trial(self._kinds.get(trial.series, self._other_kind), pid, RunDirectory(run))
+        kind = self._kinds.get(trial.series, self._other_kind)
+        self._running[trial] = _Trial(kind, pid, RunDirectory(run), self._clock())
         self._may_start = False
         for one in self._running.values():
             one.crowd = max(one.crowd, len(self._running))

@@ -3,6 +3,7 @@
 import json
 import os
 from dataclasses import replace
+from itertools import pairwise
 
 import pytest
 
@@ -91,6 +92,14 @@ def test_as_many_trials_run_as_fit(tmp_path, cost, machine, expected, containers
 def test_the_first_trial_runs_alone_only_until_it_has_been_measured(tmp_path):
     machine = Machine(tmp_path, {"a": (1, 1)})
     assert [machine.run("a", 5), machine.run("a", 5)] == [1, 6]
+
+
+def test_costly_starts_take_turns(tmp_path):
+    machine = Machine(tmp_path, {"a": (0.1, 1)})
+    trees = machine.trees
+    machine.trees = lambda roots: {n: Usage(one.cpu_s + 16, one.memory) for n, one in trees(roots).items()}
+    assert machine.run("a", 20) > 3
+    assert min(b - a for a, b in pairwise(machine.trials.values())) == 2
 
 
 def test_a_larger_network_is_not_taken_to_cost_as_little_as_a_smaller_one(tmp_path):
