@@ -46,7 +46,7 @@ Keep = Literal["never", "always", "on_violation"]
 Listener = Callable[[Mapping[str, Any]], None]
 _REMEDIES: Mapping[EndCause, str] = {
     "node_not_ready": "correct the group's 'ready', or raise 'ready.within' if the log shows a slow start",
-    "not_created": "remove that cause; 'seatrial doctor' checks this host",
+    "not_created": "remove that cause; 'seatrial doctor' checks the requirements",
 }
 
 

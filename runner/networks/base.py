@@ -74,7 +74,7 @@ class NetworkError(Exception):
     """
 
     cause: EndCause = ""
-    """How a node failed, if the error is a node's own failure to start."""
+    """Why the network did not start, if that is a node's own failure or a missing permission."""
 
     def caused_by(self, cause: EndCause) -> Self:
         """Set the cause, and return the error."""

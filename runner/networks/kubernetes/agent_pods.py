@@ -112,7 +112,7 @@ class AgentPods:
             text = f"there is no namespace '{self.namespace}' for the agents"
             raise NetworkError(
                 f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
-            ) from None
+            ).caused_by("not_created") from None
 
     def start(self, hosts: Iterable[str]) -> None:
         """Deploy an agent to each host that has none. Raises NetworkError naming the host."""

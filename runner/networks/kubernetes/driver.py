@@ -469,9 +469,7 @@ def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) 
     namespace = str(settings["namespace"])
     mechanism_flag = f" --mechanism {mechanism}" if mechanism else ""
     for denial in rbac.missing(cluster, namespace, agent_namespace(settings), mechanism=mechanism):
-        raise NetworkError(
-            f"{denial}: 'seatrial kube plan-rights{mechanism_flag}' prints the required RBAC rules"
-        )
+        raise rbac.denied(denial, mechanism_flag)
     agents = AgentPods(cluster, settings, run=run, state=state_of(namespace), complaints=stderr_file)
     agents.dry_run()
     return agents

@@ -153,9 +153,15 @@ def require_for_deployment(cluster: Cluster, agents: str) -> None:
         *_missing_permissions(cluster, [_OWN_JOBS], agents),
     ]
     if denials:
-        raise NetworkError(
-            f"{denials[0]}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
-        )
+        raise denied(denials[0], " --deploy")
+    if not any(one["metadata"]["name"] == agents for one in cluster.list(NAMESPACES)[0]):
+        raise denied(f"there is no namespace '{agents}' for the agents", " --deploy")
+
+
+def denied(problem: str, flags: str = "") -> NetworkError:
+    """Return the error for a cluster that is not prepared for trials, which no repeat would change."""
+    text = f"{problem}: 'seatrial kube plan-rights{flags}' prints the required manifests"
+    return NetworkError(text).caused_by("not_created")
 
 
 def grant_in_trial(cluster: Cluster, namespace: str, agents: str) -> Callable[[], str]:
@@ -191,9 +197,7 @@ def require_for_helm(cluster: Cluster, agents: str) -> None:
         return
     denial = next(_missing_permissions(cluster, [_RELEASE_RECORDS], namespace=""), None)
     if denial is not None:
-        raise NetworkError(
-            f"{denial}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
-        )
+        raise denied(f"{denial}, which Helm needs", " --deploy")
 
 
 def _binding_permissions(agents: str) -> tuple[Permission, ...]:
