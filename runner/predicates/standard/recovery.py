@@ -9,7 +9,9 @@ from runner.judge.decision import time_alignment
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import names
+from runner.judge.observed.snapshot import Point
 from runner.judge.observed.visibility import RESOLUTION_S
+from runner.predicates.chain.chain_comparison import Disagreement
 from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.processes.up import Up
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
@@ -41,6 +43,22 @@ class KeepsUp(Agree):
         return Agree.examine(
             self.model_copy(update={"lag": max(1 if self.lag is None else self.lag, ceil(gain))}), view
         )
+
+    def _compare_points(self, view: View, tips: dict[str, Point]) -> Disagreement:
+        found = super()._compare_points(view, tips)
+        is_tie = found.fork is not None and not found.behind and self._share_new_parent(view, tips)
+        return Disagreement() if is_tie else found
+
+    def _share_new_parent(self, view: View, tips: dict[str, Point]) -> bool:
+        """Miners may find two blocks at once. Unless their parent is new, a lasting split looks alike."""
+        memory = view.memory
+        if self.fact != "head" or self.per or memory.random_facts.isdisjoint(("head", "height")):
+            return False
+        ledger, parent = memory.ledgers["head"], min(height for height, _ in tips.values()) - 1
+        ledger.flush()
+        hashes = {ledger.chain[node].get(parent) for node in tips}
+        earlier = (memory.number("head", node, view.since) or 0 for node in tips)
+        return len(hashes) == 1 and all(hashes) and parent > max(earlier)
 
 
 class EachServes(Serves):
