@@ -475,12 +475,12 @@ def _check_params(
 def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report: Report) -> None:
     """Report each ``never`` predicate that is unknown, or that no scenario checks."""
     catalogue = runner.predicates.predicate.catalogue()
+    checked = sorted({name for scenario in scenarios.values() for name in checked_predicates(scenario)})
     for index, name in enumerate(names):
         loc: Loc = ("pass", "never", index)
-        is_checked = any(name in checked_predicates(s) for s in scenarios.values())
-        if not is_checked and name not in catalogue:
-            report.add(loc, f"unknown predicate '{name}'{nearest_or_all(name, catalogue)}")
-        elif scenarios and not is_checked:
+        if name not in checked and name not in catalogue:
+            report.add(loc, f"unknown predicate '{name}'{nearest_or_all(name, checked or catalogue)}")
+        elif scenarios and name not in checked:
             text = (
                 f"no scenario checks '{name}', so a violation would go undetected: "
                 f"add {{always: {{{name}: …}}}} to one"
