@@ -31,6 +31,7 @@ LONGEST_WAIT_S = 360.0
 """Covers the Kubernetes ``CrashLoopBackOff`` delay of up to five minutes."""
 MAX_BACKLOG_S = 3.0
 """An abandoned run stops processing samples once they are this old."""
+MAX_CHECK_DELAY_S = 5.0
 TIMESTAMP_FIELDS = ("at", "from", "to", "since", "lost", "back")
 
 
@@ -236,9 +237,18 @@ class AgentEvents:
         if event["event"] == "started" or (alive and not was_alive):
             self._live.readiness.started(node, event["at"], log_size)
             self._helpers.on_start(node, self._run_time(event["at"]))
+            if not was_alive and self._live.readiness.has_passed(node) is False:
+                self._journal_late_check(self._run_time(event["at"]))
         elif not alive:
             self._live.readiness.ended(node, log_size)
         self.runs[node] = alive
+
+    def _journal_late_check(self, started_at: float) -> None:
+        """A readiness check begins when the runner learns of the start. Its delay is not the node's."""
+        now, zero = self._live.clock.now(), self._live.clock.zero
+        if zero is not None and zero < started_at < now - MAX_CHECK_DELAY_S:
+            period = {"from": started_at, "to": now, "lost_s": now - started_at}
+            relay(self._live.write, "host_stall", t=now, cause="unobserved", **period)
 
     def _journal(self, event: Mapping[str, Any]) -> None:
         """Journal an event with its timestamps converted to the run clock."""

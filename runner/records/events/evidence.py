@@ -39,7 +39,8 @@ class HostStallEvent(FromHost, Since):
     event: NotRequired[Literal["host_stall"]]
     to: float
     lost_s: float
-    cause: Literal["suspended", "cpu", "throttled", "steal", "io", "memory", "start"]
+    cause: Literal["suspended", "cpu", "throttled", "steal", "io", "memory", "start", "unobserved"]
+    """``unobserved`` is the runner's own: it began a node's readiness check that late."""
 
 
 class SweepEvent(Stamped):

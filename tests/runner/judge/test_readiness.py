@@ -1,9 +1,12 @@
 """A restarted node with a readiness check is up once the check passes, not when its process starts."""
 
+import pytest
+
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
 from runner.predicates.predicate import Answer
 from tests.builders.journals import Journal, World, chain, expect, found, names, scenario, that
+from tests.builders.simulated_engine import simulated_run
 
 N = names(4)
 
@@ -78,3 +81,16 @@ def test_a_run_that_ends_during_the_start_up_grace_has_a_caveat():
     assert "the run ended during the start-up grace of n1" in short.caveats
     assert judge(always_up, killed(None).events()).verdict == "violated"
     assert not judge(always_up, killed(1, until=15).events()).expectations[0].caveats
+
+
+@pytest.mark.parametrize("late_s", [0, 8])
+def test_a_readiness_check_that_begins_late_is_a_stall(monkeypatch, tmp_path, late_s):
+    network = {"driver": "local", "nodes": {"count": 4, "run": ["x"], "ready": {"port": 80}}}
+    timeline = [{"at": "20s", "for": "1s", "pause": "n2"}]
+    with simulated_run(monkeypatch, tmp_path, network=network, timeline=timeline) as run:
+        monkeypatch.setattr(run.live.readiness, "poll", lambda: None)
+        started = {"node": "n1", "pid": 2, "why": "supervisor", "at": run.clock.to_monotonic(15 - late_s)}
+        run.clock.at(6, lambda: run.hosts.emit("exited", node="n1", pid=1, code=0, expected=True))
+        run.clock.at(15, lambda: run.hosts.emit("started", **started))
+        run.end()
+    assert sum(one["lost_s"] for one in run.events("host_stall")) == pytest.approx(late_s, abs=0.2)
