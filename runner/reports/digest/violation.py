@@ -15,7 +15,6 @@ MAX_OBSERVATIONS = 4
 NAMES_IN_TEXT = 8
 """A predicate's own text abbreviates a longer list of nodes."""
 MAX_TITLE_CHARS = 30
-SLOW_FAILOVER = "if the protocol needs that long, set 'recovery' to three times its longest failover"
 _ROOT_CAUSES = ("no_crash", "up", "connected")
 """Within one recovery, these failures explain the others."""
 
@@ -65,7 +64,6 @@ def violation_item(rows: Sequence[Record], verdict: Record, *, is_brief: bool = 
     kinds = [one.condition if row.get("standard") else one.expression for one in causes]
     firsts = (causes[kinds.index(kind)] for kind in dict.fromkeys(kinds))
     others = list({one.seen: one for one in firsts if one.seen != main.seen}.values())
-    is_slow_failover = bool(row.get("standard") and main.condition == "available" and main.has_ended)
     details = {
         "expected": [words(main.expression).expected + deadline],
         "saw": list(_seen(main.seen, versions)),
@@ -73,7 +71,7 @@ def violation_item(rows: Sequence[Record], verdict: Record, *, is_brief: bool = 
         "when": [main.course or _time(row, main, verdict)],
         "also": _secondary(others, versions, is_brief=is_brief),
         "again": [f"{row['phase']} {joined(one['of'] for one in repeats)}"] if repeats else [],
-        "hint": [*row.get("hints", ()), *[SLOW_FAILOVER] * is_slow_failover],
+        "hint": row.get("hints", ()),
     }
     shown = [Detail(label, lines) for label, lines in details.items() if any(lines)]
     return Item(Mark.FAILED, _title(row, main), shown, row.get("source", ""))
