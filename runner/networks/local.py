@@ -78,9 +78,8 @@ class LocalDriver:
             descriptions = [self._described(node, argv=[]) for node in self.nodes]
             addresses = self.link.request("create", nodes=descriptions, within_s=60)["addresses"]
         except LinkError as error:
-            raise NetworkError(_creation_failure(self._agent, log_path, error)).caused_by(
-                "not_created"
-            ) from None
+            text = _creation_failure(self._agent, log_path, error).removeprefix("seatrial: ")
+            raise NetworkError(text).caused_by("not_created") from None
         self.nodes = tuple(replace(node, address=addresses[node.name]) for node in self.nodes)
         self._setup_runner = self._create_setup_runner()
 
@@ -500,9 +499,7 @@ def _creation_failure(agent: subprocess.Popen[bytes], log_path: Path, error: Lin
     with contextlib.suppress(subprocess.TimeoutExpired):
         agent.wait(2)
     log_lines = log_path.read_text(errors="replace").strip().splitlines()
-    return (
-        log_lines[-1].removeprefix("seatrial: ") if log_lines else f"cannot create the local network: {error}"
-    )
+    return log_lines[-1] if log_lines else f"cannot create the local network: {error}"
 
 
 def _base_environment() -> dict[str, str]:

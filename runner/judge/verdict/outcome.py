@@ -208,7 +208,7 @@ def remedies(
     if index.end and index.end.get("remedy") and not (index.left_behind or containers):
         lost_s = host_stalls.HostStalls.of(index).lost_s(0.0, index.last_t) if index.zero is None else 0.0
         was_starved = lost_s > STARVED_SHARE * index.last_t
-        return (f"{host_stalls.REMEDY}; otherwise " * was_starved + index.end["remedy"],)
+        return (f"{host_stalls.REMEDY}; otherwise, " * was_starved + index.end["remedy"],)
     unhealed = index.left_behind or any(fault.healed is False for fault in faults)
     # ``index.zero`` is set once the timeline has begun, and ``index.closed`` is the end of observation.
     timeline_was_cut_short = abnormal_end(index) and index.zero

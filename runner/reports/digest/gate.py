@@ -39,21 +39,9 @@ _FAILURES = (Mark.FAILED, Mark.UNKNOWN)
 
 def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
-    if _lacks_checks(gate) and all(one["verdict"] == "inconclusive" for one in gate["trials"]):
-        obstacles = (text for rule in gate["rules"] if rule["rule"] == "checks" for text in rule["evidence"])
-        items = [Item(Mark.UNKNOWN, text) for text in obstacles]
-        return Digest(gate["answer"], gate["gate"], "no trial could be judged", items)
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
-    is_unjudged = gate["answer"] == "cannot tell" and all(
-        one["verdict"] == "inconclusive" for one in gate["trials"]
-    )
-    if (
-        "candidate" in gate
-        and is_unjudged
-        and failures
-        and not (gate.get("ended_by") or gate.get("incidents"))
-    ):
-        return Digest(gate["answer"], gate["gate"], "no trial could be judged", failures)
+    if obstacles := _obstacles(gate, failures):
+        return Digest(gate["answer"], gate["gate"], "no trial could be judged", obstacles)
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
         items = _with_versions(items, gate)
@@ -68,6 +56,16 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     ]
     items += [*omissions.incident_items(incidents), *_omitted(gate)]
     return Digest(gate["answer"], gate["gate"], about, items)
+
+
+def _obstacles(gate: Record, failures: list[Item]) -> list[Item]:
+    """Return all that a standard gate has to say if none of its trials could be judged."""
+    is_undecided = "candidate" in gate and gate["answer"] == "cannot tell"
+    if not is_undecided or any(one["verdict"] != "inconclusive" for one in gate["trials"]):
+        return []
+    if texts := [text for rule in gate["rules"] if rule["rule"] == "checks" for text in rule["evidence"]]:
+        return [Item(Mark.UNKNOWN, text) for text in texts]
+    return [] if gate.get("ended_by") or gate.get("incidents") else failures
 
 
 def _lacks_checks(gate: Record) -> bool:
