@@ -20,6 +20,7 @@ from runner.predicates.service.workload import MIN_REQUESTS, recent_s
 from runner.predicates.service.workload_coverage import unacknowledged_remedy
 from runner.workload.history import WorkloadHistory, tally
 
+MAX_TIE_DEPTH = 2
 _FAILURE_WORDS = {"refused": "its port refuses the connection"}
 
 
@@ -46,19 +47,23 @@ class KeepsUp(Agree):
 
     def _compare_points(self, view: View, tips: dict[str, Point]) -> Disagreement:
         found = super()._compare_points(view, tips)
-        is_tie = found.fork is not None and not found.behind and self._share_new_parent(view, tips)
+        is_tie = found.fork is not None and not found.behind and self._share_new_ancestor(view, tips)
         return Disagreement() if is_tie else found
 
-    def _share_new_parent(self, view: View, tips: dict[str, Point]) -> bool:
-        """Miners may find two blocks at once. Unless their parent is new, a lasting split looks alike."""
+    def _share_new_ancestor(self, view: View, tips: dict[str, Point]) -> bool:
+        """Miners may find two blocks at once. Without a new common block, a lasting split looks alike."""
         memory = view.memory
         if self.fact != "head" or self.per or memory.random_facts.isdisjoint(("head", "height")):
             return False
-        ledger, parent = memory.ledgers["head"], min(height for height, _ in tips.values()) - 1
+        ledger, lowest = memory.ledgers["head"], min(height for height, _ in tips.values())
         ledger.flush()
-        hashes = {ledger.chain[node].get(parent) for node in tips}
-        earlier = (memory.number("head", node, view.since) or 0 for node in tips)
-        return len(hashes) == 1 and all(hashes) and parent > max(earlier)
+        first_new = int(max(memory.number("head", node, view.since) or 0 for node in tips)) + 1
+        for height in range(max(first_new, lowest - MAX_TIE_DEPTH), lowest):
+            # A node may have skipped this height, so another with the same tip stands in for it.
+            known = {(tip, own) for node, tip in tips.items() if (own := ledger.latest[node].get(height))}
+            if {tip for tip, _ in known} == set(tips.values()) and len({own for _, own in known}) == 1:
+                return True
+        return False
 
 
 class EachServes(Serves):

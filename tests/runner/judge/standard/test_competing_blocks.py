@@ -16,10 +16,11 @@ TIP = int(END / BLOCK_S)
     [
         (TIP, HEAL, True, True),
         (TIP, HEAL, False, False),
-        (TIP - 1, HEAL, True, False),
+        (TIP - 1, HEAL, True, True),
+        (TIP - 2, HEAL, True, False),
         (TIP, BLOCK_S * TIP - 2, True, False),
     ],
-    ids=["tie", "regular blocks", "two blocks deep", "no common block since the fault"],
+    ids=["tie", "regular blocks", "two blocks deep", "three blocks deep", "no common block since the fault"],
 )
 def test_only_a_tie_on_a_new_common_block_agrees(fork, heal, is_random, agrees):
     def facts(t, node):
