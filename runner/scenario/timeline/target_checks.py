@@ -12,14 +12,14 @@ from typing import Any
 
 from faults.fault import ChoiceError, NodeInfo, Pool, Undecided
 from faults.fields import Duration
-from faults.twins import Twins
 from runner.networks.base import describe_nodes
 from runner.scenario.document.name_resolution import Names
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Network, Step
 from runner.scenario.networks.network import ParsedNetwork, members
-from runner.scenario.problems import Loc, unknown_name
+from runner.scenario.problems import Loc
 from runner.scenario.timeline.steps import ParsedStep
+from runner.scenario.timeline.twin_steps import report_unknown_spares
 
 
 def check_choices(
@@ -57,11 +57,7 @@ def check_choices(
             )
             error_cache[key] = _selection_error(parsed, pool)
         message = error_cache[key]
-        if message and isinstance(twins := parsed.step.fault, Twins) and twins.spares not in names.groups:
-            unknown = unknown_name(f"there is no group '{twins.spares}'", twins.spares, names.groups)
-            context.report.add((*parsed.loc, parsed.kind, "spares"), unknown)
-            continue
-        if message is None:
+        if message is None or report_unknown_spares(parsed, names.groups, context):
             continue
         # Do not repeat a problem that another check reports.
         loc = _error_location(parsed, is_empty=message.endswith("no node matches"))

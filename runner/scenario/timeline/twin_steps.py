@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from pathlib import PurePosixPath
 
@@ -12,6 +12,7 @@ from runner.networks.base import describe_nodes
 from runner.networks.description import Network, Setup
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Step
+from runner.scenario.problems import unknown_name
 from runner.scenario.timeline.steps import ParsedStep
 
 
@@ -64,3 +65,13 @@ def with_twin_keys(network: Network, steps: Iterable[Step]) -> Network:
                 fields = {"of": twin, "copy": f"${original}.data/{path}", "to": f"$data/{path}"}
                 copies.append(Setup.model_validate(fields))
     return replace(network, setup=(*network.setup, *copies))
+
+
+def report_unknown_spares(parsed: ParsedStep, groups: Collection[str], context: Context) -> bool:
+    """Return whether this is a ``twins`` step whose ``spares`` is no group, and report that."""
+    fault = parsed.step.fault if parsed.step else None
+    if not isinstance(fault, Twins) or fault.spares in groups:
+        return False
+    unknown = unknown_name(f"there is no group '{fault.spares}'", fault.spares, [*groups])
+    context.report.add((*parsed.loc, parsed.kind, "spares"), unknown)
+    return True
