@@ -7,7 +7,7 @@ suggested only if validation accepts it. The errors that disappear with it were 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import product
 from typing import Any
@@ -80,8 +80,7 @@ class _Corrector:
     def problems(self) -> list[Problem]:
         corrected: list[Problem] = []
         tried: dict[Problem, str] = {}
-        while self.budget > 0 and (pending := self.report.causes.keys() - tried.keys() - self._hidden()):
-            problem = min(pending, key=self._priority)
+        for problem in self._untried(tried):
             if misplaced := self._adopt_indentation(self.report.causes[problem]):
                 corrected.append(misplaced)
                 continue
@@ -97,6 +96,16 @@ class _Corrector:
         ]
         # An invalid section may hide the use of a parameter or definition.
         return errors or list(messages)
+
+    def _untried(self, tried: Mapping[Problem, str]) -> Iterator[Problem]:
+        """Yield the visible problems by priority, and start again whenever a correction has been adopted."""
+        report = None
+        while report is not self.report:
+            report = self.report
+            for problem in sorted(report.causes.keys() - tried.keys() - self._hidden(), key=self._priority):
+                if self.budget <= 0 or report is not self.report:
+                    break
+                yield problem
 
     def _hidden(self) -> set[Problem]:
         return self._explained | consequences(self.report)
@@ -137,6 +146,8 @@ class _Corrector:
         """Move an invalid entry into a sibling if that removes several problems, and return one for all."""
         causes = self.report.causes
         for entry in (loc for loc in (cause.loc, cause.loc[:-1]) if len(loc) > 1):
+            if not isinstance(value_at(self.document.data, entry[:-1]), dict):
+                continue
             around = {one for one, at in causes.items() if at.loc[: len(entry) - 1] == entry[:-1]}
             inside = {one for one in around if causes[one].loc[: len(entry)] == entry}
             nearby = {one for one in around - inside if not causes[one].unknown and len(entry) > 2}
