@@ -63,9 +63,13 @@ def _obstacles(gate: Record, failures: list[Item]) -> list[Item]:
     is_undecided = "candidate" in gate and gate["answer"] == "cannot tell"
     if not is_undecided or any(one["verdict"] != "inconclusive" for one in gate["trials"]):
         return []
-    if texts := [text for rule in gate["rules"] if rule["rule"] == "checks" for text in rule["evidence"]]:
+    if texts := _missing_checks(gate):
         return [Item(Mark.UNKNOWN, text) for text in texts]
     return [] if gate.get("ended_by") or gate.get("incidents") else failures
+
+
+def _missing_checks(gate: Record) -> list[str]:
+    return [text for rule in gate["rules"] if rule["rule"] == "checks" for text in rule["evidence"]]
 
 
 def _lacks_checks(gate: Record) -> bool:
@@ -80,8 +84,7 @@ def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     refusals = [item for item in items if item.mark is Mark.FAILED]
     others = [item for item in items if item.mark not in (Mark.FAILED, Mark.PASSED)]
     if gate["answer"] == "do not launch":  # a defect from before the faults may be the cause
-        checks = (rule for rule in gate["rules"] if rule["rule"] == "checks")
-        refusals += (Item(Mark.WARNING, text) for rule in checks for text in rule["evidence"])
+        refusals += (Item(Mark.WARNING, text) for text in _missing_checks(gate))
     notes = [*candidate.regression_items(gate), *candidate.skip_items(gate)]
     return [*refusals, *notes, *others, *candidate.passed_items(gate)]
 
