@@ -45,7 +45,7 @@ def test_invalid_input_exits_2_without_starting_anything(scenario, tmp_path, wha
         (program("true"), "node_exited", ["s1 exited unexpectedly", "ended by itself before the steady state", ".log"]),
         (program("sleep, 60", ", ready: {port: 99, within: 1s}"), "node_not_ready", ["s1", "1s", "99", ".log"]),
         (program("sleep, 60", ", ready: {log: ready, within: 1s}"), "node_not_ready", ["s1", "ready", ".log"]),
-        (program("python3, -m, http.server, '98'", ", ready: {port: 99, within: 8s}"), "node_not_ready", ["98", "ready.within"]),
+        (program("python3, -m, http.server, '98'", ", ready: {port: 99, within: 8s}"), "node_not_ready", [" 98;", "ready.within"]),
     ],
     ids=["no program", "ends at once", "error before usage", "dead unasked", "never listens", "never logs", "other port"],
 )  # fmt: skip

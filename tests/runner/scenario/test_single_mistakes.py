@@ -18,7 +18,7 @@ from .following_hints import followed
 
 HERE = Path(__file__).parent
 FILES = sorted([*(HERE / "samples").glob("*.yaml"), *(HERE.parents[2] / "scenarios").rglob("*.yaml")])
-PER_MISTAKE = 16
+PER_MISTAKE = 30
 DECLARATIONS = {"name", "names", "group", "zones", "save", "version", "found"}
 FREE_KEYS = {"parameters", "define", "units", "lists", "ports", "facts", "versions", "sides", "labels"}
 EVERYDAY_WORDS = ("wait", "expect", "target", "time", "type", "port", "steps", "node", "delay", "after")
