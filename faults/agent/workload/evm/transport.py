@@ -383,9 +383,10 @@ class EvmTransport:
         due = [(n, t) for n, t in account.unconfirmed.items() if n >= included and t.resend_at <= monotonic()]
         first = account.unconfirmed.get(included)
         if first and included < pooled and first.take_speed_up(self._market.block.get("number")):
+            for nonce, transaction in due[:_RESEND_LIMIT]:
+                if nonce < pooled:  # a later one may have been dropped, which only its own hash can show
+                    transaction.replace_fees(self._fees_of(account))
             pooled = included
-            for _, transaction in due[:_RESEND_LIMIT]:
-                transaction.replace_fees(self._fees_of(account))
         lacking = [(n, t) for n, t in due if n >= pooled or self._is_underpriced(account, t.fees)]
         self._rpc.start(self._send_in_order(account, lacking[:_RESEND_LIMIT]))
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from faults.agent.workload.evm import accounts
 from faults.agent.workload.outcomes import ACKED, UNKNOWN, UNSENT, ClientFailure, Pooled
 from tests.agent.workload.evm.world import TIMEOUT_S, decode
 from tests.builders.evm_chain import Chain, Transaction
@@ -314,3 +315,13 @@ def test_halted_chain_raises_no_fee(world, chain):
     world.start(chain)
     world.run(20, seal=False)
     assert len({tx.price for tx in chain.received}) == 1
+
+
+def test_drop_behind_a_stranded_transaction_is_counted(world, chain, monkeypatch):
+    world.start(chain)
+    world.run(3, seal=False)
+    world.run(2, send=False, seal=False)
+    lost, turns = chain.pool.pop(max(chain.pool, key=lambda key: key[1])).data, iter([True])
+    monkeypatch.setattr(accounts.Transaction, "take_speed_up", lambda *_: next(turns, False))
+    world.run(2, send=False, seal=False)
+    assert dropped(world) == [lost]
