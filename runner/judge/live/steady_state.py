@@ -244,7 +244,8 @@ class SteadyState:
         )
         derived = self._derivation.update(view, all_respond=self.all_respond)
         if replace(derived, pause_s=0.0) != replace(self._derived, pause_s=0.0):
-            self.streaks[STEADY] = _Streak(unmet=self.streaks[STEADY].unmet)
+            streak = self.streaks[STEADY]
+            self.streaks[STEADY] = _Streak(unmet=streak.unmet, was_met=streak.was_met)
         self._derived, derived = derived, self._roles.added_to(derived, view)
         if derived != self._run.scenario.derived:
             self._run.scenario = bind(self._run.scenario, derived)

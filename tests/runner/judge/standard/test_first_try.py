@@ -103,6 +103,15 @@ def test_a_steady_state_that_was_met_briefly_is_worth_a_repeat(is_flaky):
     assert (status.failed, status.was_never_met) == (True, not is_flaky)
 
 
+def test_adapting_the_checks_does_not_forget_that_they_were_met():
+    def facts(t, node):
+        return chain(t + 9 * (node != "n1" and t > 4)) | {"state": node if t > 4 else "same"}
+
+    observe = QUERY | {"facts": QUERY["facts"] | {"state": "state"}}
+    watch, status = settled(World(NODES, facts), observe=observe, recovery="20s")
+    assert (bool(watch.obstacles()), status.failed, status.was_never_met) == (True, True, False)
+
+
 @pytest.mark.parametrize(("lost_s", "remedy"), [(1, "waive"), (9, host_stalls.REMEDY)])
 def test_a_starved_host_is_blamed_before_a_waiver_is_suggested(lost_s, remedy):
     journal = Journal(World(NODES), 20, zero=None, why="abort")
