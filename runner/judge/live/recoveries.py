@@ -10,6 +10,7 @@ from runner.judge.excuses.other_faults import EDGE_S, OtherFaults, other_faults
 from runner.judge.live.live_recovery import LiveRecovery
 from runner.judge.live.run_so_far import LATER_S, RunSoFar
 from runner.judge.observed.snapshot import Snapshot
+from runner.judge.observed.visibility import resolution_s
 from runner.judge.standard.derivation import last_rise
 from runner.judge.standard.standard_frames import FaultGroup, fault_groups, in_effect_at, owed_recovery
 from runner.judge.state.node_life import BACK_OFF_S
@@ -39,7 +40,8 @@ class Recoveries:
         """The ``after`` windows that have opened, by expectation and occurrence."""
         self._awaited_recoveries: list[LiveRecovery] = []
         """The windows that steps with ``after_recovery`` wait for."""
-        self._awaits_turns_until = -inf
+        self._awaits_turns_until = self._awaits_tie_until = -inf
+        self._tied_since = inf
 
     def of(self, expectation: Expectation, now: float) -> list[tuple[str, LiveRecovery]]:
         """Return an expectation's windows that have opened, with their occurrences."""
@@ -82,12 +84,11 @@ class Recoveries:
         if self._run.history.memory.sample_s > 2 * EDGE_S and not is_closed:
             has_recovered &= now > recovery.state.last_met + EDGE_S
         unmet = "" if recovery.last.answer is Answer.HELD else recovery.last.reason
-        if (
-            has_recovered
-            and self._run.history.snapshot
-            and self._run.history.snapshot.t <= self._awaits_turns_until
-        ):
-            return RecoveryStatus(False, True, unmet="a validator has yet to propose")
+        if has_recovered and (snapshot := self._run.history.snapshot):
+            if snapshot.t <= self._awaits_turns_until:
+                return RecoveryStatus(False, True, unmet="a validator has yet to propose")
+            if snapshot.t <= self._awaits_tie_until:
+                return RecoveryStatus(False, True, unmet="two blocks compete for one height")
         return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet)
 
     def _has_outlasted_hold(self, recovery: LiveRecovery) -> bool:
@@ -165,12 +166,27 @@ class Recoveries:
         elif finding.confirmed:
             self._awaits_turns_until = -inf
 
+    def _follow_tie(self, recovery: LiveRecovery, t: float) -> None:
+        """Every lasting fork begins as a tie, and must then outlast the resolution to be a violation."""
+        checks = (one for one in conditions(recovery.expectation) if one.predicate.name == "agree")
+        findings = (
+            self._run.evaluate(one, "after", recovery.opens, recovery.fault_began_at) for one in checks
+        )
+        if any(one.answer is Answer.HELD and one.causes for one in findings):
+            self._tied_since = min(self._tied_since, t)
+            until = min(t, self._tied_since + recovery.deadline - recovery.opens)
+            self._awaits_tie_until = until + 2 * resolution_s(self._run.history.memory.sample_s) + LATER_S
+        elif t > self._awaits_tie_until:
+            self._tied_since = inf
+
     def _update_recovery_windows(self, expectation: Expectation, t: float) -> None:
         occurrences = self._run.history.occurrences
         if expectation.standard:
             for name, recovery in self._open_standard(expectation, t):
                 if recovery.wants(t):
                     self._feed(recovery, t, name, OtherFaults())
+                if self._run.history.memory.random_facts:
+                    self._follow_tie(recovery, t)
             return
         for fault_name, opens, fault_began_at in self._run.opened_windows(expectation):
             recovery = self._recovery(expectation, fault_name, opens, fault_began_at)

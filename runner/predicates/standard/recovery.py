@@ -34,7 +34,10 @@ class RunningUp(Up):
 
 
 class KeepsUp(Agree):
-    """``agree`` whose ``lag`` is at least what the chain has gained within the resolution."""
+    """``agree`` whose ``lag`` is at least what the chain has gained within the resolution.
+
+    A tie between miners passes, but has its fork as a cause, so that the run waits for its outcome.
+    """
 
     def examine(self, view: View) -> Evidence:
         """Compare the targets with the present lag."""
@@ -48,7 +51,7 @@ class KeepsUp(Agree):
     def _compare_points(self, view: View, tips: dict[str, Point]) -> Disagreement:
         found = super()._compare_points(view, tips)
         is_tie = found.fork is not None and not found.behind and self._share_new_ancestor(view, tips)
-        return Disagreement() if is_tie else found
+        return Disagreement(fork=found.fork, hashes=found.hashes) if is_tie else found
 
     def _share_new_ancestor(self, view: View, tips: dict[str, Point]) -> bool:
         """Miners may find two blocks at once. Without a new common block, a lasting split looks alike."""

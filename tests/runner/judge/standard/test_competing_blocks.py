@@ -1,14 +1,39 @@
 """Two miners that find a block at once have not split the chain. Any other fork still fails the recovery."""
 
+from math import inf
+
 import pytest
 
 from runner.judge.judge import judge
+from runner.judge.live.live_judge import LiveJudge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, names
 
 NODES = names(3)
 BLOCK_S, HEAL, END = 4, 22, 47.5
 TIP = int(END / BLOCK_S)
+
+
+def scenario_of(*, is_random=True, recovery="4s"):
+    observe = {"http": "/", "ports": {"api": 80}, "facts": {"head": ["height", "hash"]}}
+    observe |= {"random": ["head"]} if is_random else {}
+    network = {
+        "driver": "local",
+        "nodes": {"count": 3, "run": ["x"]},
+        "observe": observe,
+        "recovery": recovery,
+    }
+    timeline = [{"for": "2s", "kill": "n2", "name": "crash"}]
+    waiver = {"check": "progress", "reason": "not the subject"}
+    return load({"seatrial": 2, "network": network, "timeline": timeline, "waive": waiver}).scenario
+
+
+def events_of(forked, end, heal=HEAL, last_height=inf):
+    def facts(t, node):
+        height = min(last_height, int(t / BLOCK_S))
+        return {"head": [height, f"{'b' if node == 'n1' and height in forked else 'a'}{height}"]}
+
+    return Journal(World(NODES, facts), end).kill(heal - 2, heal, ["n2"]).events()
 
 
 @pytest.mark.parametrize(
@@ -23,15 +48,27 @@ TIP = int(END / BLOCK_S)
     ids=["tie", "regular blocks", "two blocks deep", "three blocks deep", "no common block since the fault"],
 )
 def test_only_a_tie_on_a_new_common_block_agrees(fork, heal, is_random, agrees):
-    def facts(t, node):
-        height = int(t / BLOCK_S)
-        return {"head": [height, f"{'b' if node == 'n1' and height >= fork else 'a'}{height}"]}
-
-    observe = {"http": "/", "ports": {"api": 80}, "facts": {"head": ["height", "hash"]}}
-    observe |= {"random": ["head"]} if is_random else {}
-    network = {"driver": "local", "nodes": {"count": 3, "run": ["x"]}, "observe": observe, "recovery": "4s"}
-    timeline = [{"for": "2s", "kill": "n2", "name": "crash"}]
-    waiver = {"check": "progress", "reason": "not the subject"}
-    scenario = load({"seatrial": 2, "network": network, "timeline": timeline, "waive": waiver}).scenario
-    verdict = judge(scenario, Journal(World(NODES, facts), END).kill(heal - 2, heal, ["n2"]).events())
+    verdict = judge(scenario_of(is_random=is_random), events_of(range(fork, 99), END, heal))
     assert {one.verdict == "held" for one in verdict.expectations if one.phase == "after"} == {agrees}
+
+
+def end_of_run(scenario, events):
+    watch = LiveJudge(scenario)
+    for event in events:
+        watch.feed(event)
+        if event["t"] >= END and watch.recoveries.standard_recovery(event["t"]).has_recovered:
+            return event["t"]
+    raise AssertionError("the run never ends")
+
+
+@pytest.mark.parametrize("fork", [TIP - 1, TIP])
+@pytest.mark.parametrize(("depth", "result"), [(0, "held"), (1, "held"), (2, "held"), (99, "violated")])
+def test_the_run_outlasts_a_tie(fork, depth, result):
+    scenario, forked = scenario_of(recovery="12s"), range(fork, fork + depth)
+    verdict = judge(scenario, events_of(forked, end_of_run(scenario, events_of(forked, 90))))
+    (recovery,) = (one for one in verdict.expectations if one.phase == "after")
+    assert (recovery.verdict, bool(recovery.causes)) == (result, result == "violated")
+
+
+def test_a_tie_on_a_chain_that_may_rest_is_awaited_for_one_deadline():
+    assert END + 8 < end_of_run(scenario_of(recovery="12s"), events_of([TIP], 90, last_height=TIP)) < END + 20
