@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Literal
 
 from runner.engine.end_time import closes_at
@@ -38,7 +38,15 @@ UNREPORTED_S = 1.0
 class EarlyEnd:
     """Checks every second whether the verdict is certain, backing off after false alarms."""
 
-    def __init__(self, early: EarlyEndMode, scenario: Scenario, watch: LiveJudge) -> None:
+    def __init__(
+        self,
+        early: EarlyEndMode,
+        scenario: Scenario,
+        watch: LiveJudge,
+        catch_up: Callable[[], bool] = lambda: True,
+    ) -> None:
+        """``catch_up`` journals what has arrived, and returns whether that is ready to be judged."""
+        self._catch_up = catch_up
         self._mode, self._scenario, self._watch = early, scenario, watch
         self._next_check_at = 0.0
         self._every_s = EVERY_S
@@ -68,7 +76,7 @@ class EarlyEnd:
             self._mode != "violated" and faults_end_s is not None and at > faults_end_s + AFTER_S
         )
         seems_decided = are_windows_finished and are_faults_over
-        if not (live_violations or seems_decided):
+        if not (live_violations or seems_decided) or not self._catch_up():
             return ""
 
         # A very recent violation is not certain: a host stall that explains it may be yet to be reported.

@@ -175,7 +175,7 @@ class LiveRun:
             self.clock,
             lambda seconds: self.driver.link.request("renew", lease=seconds),
         )
-        self._early_end = EarlyEnd(early, self._scenario, self.watch)
+        self._early_end = EarlyEnd(early, self._scenario, self.watch, self._catch_up)
         self._final_recovery = FinalRecovery(self.watch, self.record)
         self._extension = StallExtension(self.watch)
         self._quiet_periods = QuietPeriods()
@@ -566,8 +566,15 @@ class LiveRun:
             reason = self._early_end.check(
                 self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
             )
-            if reason and not self.driver.link.awaits_probe_kill():
+            if reason:
                 self.end(reason, "")
+
+    def _catch_up(self) -> bool:
+        """Ask the cluster first: once it owes no explanation of an exit, any that it gave is in the queue."""
+        if self.driver.link.awaits_probe_kill():
+            return False
+        self.process_events(0)
+        return not (self.is_abandoned or self.triggers.has_undecided_exit)
 
     def _last_window_closes_s(self) -> float | None:
         """Return the timeline time at which the current plan's last window closes; None if unknown."""
