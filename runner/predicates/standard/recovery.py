@@ -60,7 +60,8 @@ class KeepsUp(Agree):
             return False
         ledger, lowest = memory.ledgers["head"], min(height for height, _ in tips.values())
         ledger.flush()
-        first_new = int(max(memory.number("head", node, view.since) or 0 for node in tips)) + 1
+        after_fault = () if view.phase == "before" else tips
+        first_new = int(max((memory.number("head", n, view.since) or 0 for n in after_fault), default=0)) + 1
         for height in range(max(first_new, lowest - MAX_TIE_DEPTH), lowest):
             # A node may have skipped this height, so another with the same tip stands in for it.
             known = {(tip, own) for node, tip in tips.items() if (own := ledger.latest[node].get(height))}

@@ -28,12 +28,12 @@ def scenario_of(*, is_random=True, recovery="4s"):
     return load({"seatrial": 2, "network": network, "timeline": timeline, "waive": waiver}).scenario
 
 
-def events_of(forked, end, heal=HEAL, last_height=inf):
+def events_of(forked, end, heal=HEAL, last_height=inf, **journal):
     def facts(t, node):
         height = min(last_height, int(t / BLOCK_S))
         return {"head": [height, f"{'b' if node == 'n1' and height in forked else 'a'}{height}"]}
 
-    return Journal(World(NODES, facts), end).kill(heal - 2, heal, ["n2"]).events()
+    return Journal(World(NODES, facts), end, **journal).kill(heal - 2, heal, ["n2"]).events()
 
 
 @pytest.mark.parametrize(
@@ -72,3 +72,9 @@ def test_the_run_outlasts_a_tie(fork, depth, result):
 
 def test_a_tie_on_a_chain_that_may_rest_is_awaited_for_one_deadline():
     assert END + 8 < end_of_run(scenario_of(recovery="12s"), events_of([TIP], 90, last_height=TIP)) < END + 20
+
+
+@pytest.mark.parametrize(("fork", "result"), [(TIP, "held"), (TIP - 2, "unknown")])
+def test_a_tie_in_the_steady_state_needs_no_new_common_block(fork, result):
+    verdict = judge(scenario_of(), events_of(range(fork, TIP + 1), 70, heal=54, zero=END))
+    assert [one.verdict for one in verdict.expectations if one.phase == "before"] == [result]
