@@ -37,7 +37,7 @@ def navigation(root: Path) -> Section:
         if heading := re.fullmatch(r"#(#+) (.+)", line):
             sections[len(heading[1]) :] = [[]]
             sections[-2].append({heading[2]: sections[-1]})
-        elif link := re.fullmatch(r"- \[(.+)\]\((.+)\)", line):
+        elif link := re.match(r"- \[(.+?)\]\((.+?)\)", line):
             page = (root / "docs" / link[2]).resolve().relative_to(root)
             sections[-1].append({link[1].replace("`", ""): str(page)})
     return sections[0]

@@ -199,23 +199,34 @@ def devnet() -> str:
 
 
 def events() -> str:
-    """Build the page of journal events from their declarations."""
+    """Build the journal's page from its template, and add each event's declared fields.
+
+    An event that the template does not explain is listed with the first line of its docstring.
+    """
     from runner.records.events.base import FromHost
     from runner.records.events.union import EVENTS
+
+    columns = ["event", "meaning", "fields"]
+    unexplained: dict[str, Any] = {f"`{kind}`": event for kind, event in sorted(EVENTS.items())}
 
     def fields(event: Any) -> str:
         own = (name for name in event.__annotations__ if name not in ("event", *FromHost.__annotations__))
         return ", ".join(f"`{name}`" + "?" * (name in event.__optional_keys__) for name in own)
 
-    rows = (
-        [f"`{kind}`", event.__doc__.splitlines()[0].replace("``", "`"), fields(event)]
-        for kind, event in sorted(EVENTS.items())
+    def with_fields(found: re.Match[str]) -> str:
+        rows = []
+        for label, meaning in re.findall(r"^\| (`.+?) \| (.+) \|$", found[0], re.M):
+            is_variant = not label.endswith("`")  # as in "`load` of an EVM workload"
+            rows.append([label, meaning, "" if is_variant else fields(unexplained.pop(label))])
+        return table(columns, rows)
+
+    page = re.sub(r"\| event \| meaning \|(?:\n\|.+)+", with_fields, (HERE / "events.template").read_text())
+    others = (
+        [label, event.__doc__.splitlines()[0].replace("``", "`"), fields(event)]
+        for label, event in unexplained.items()
     )
-    about = (
-        "Each line of `journal.jsonl` has `t`, `wall` and `event`; an agent's event may add `host` and "
-        "`raw`. A `?` marks an optional field. [The journal](../journal.md) explains the fields."
-    )
-    return "\n\n".join(["# Journal events", NOTE, about, table(["event", "meaning", "fields"], rows)]) + "\n"
+    note = NOTE.replace("the code's docstrings", "docs/events.template or the code")
+    return page.replace("{note}", note).replace("{others}", table(columns, others))
 
 
 def _records(record: Any, path: str) -> Iterator[tuple[str, Any]]:

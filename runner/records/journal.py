@@ -1,7 +1,7 @@
 """Writer and reader for the journal, a JSON Lines file of ``{"t", "wall", "event", …}``.
 
 Events are plain mappings here, and are read in the current format whatever version wrote them.
-``docs/journal.md`` describes them.
+``docs/reference/events.md`` describes them.
 """
 
 from __future__ import annotations

@@ -7,7 +7,6 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
-PAGES = ROOT / "docs/custom-faults.md", ROOT / "docs/contributing/writing-a-fault.md"
 
 PLAN = """
 from pathlib import Path
@@ -44,9 +43,9 @@ def test_custom_conditions_merge_in_the_model_and_round_trip_through_its_descrip
 
 
 def test_documented_custom_fault_examples_work(tmp_path):
-    module, test, scenario, condition = re.findall(
-        r"```(?:python|yaml)\n(.*?)```", "".join(page.read_text() for page in PAGES), re.DOTALL
-    )
+    text = (ROOT / "docs/plugins.md").read_text().partition("## Custom faults")[2]
+    text += (ROOT / "docs/contributing/writing-a-fault.md").read_text()
+    module, test, scenario, condition = re.findall(r"```(?:python|yaml)\n(.*?)```", text, re.DOTALL)
     own = tmp_path / "faults"
     own.mkdir()
     (own / "deafen.py").write_text(module)

@@ -1,4 +1,4 @@
-"""Oversized input is refused before it is expanded, and docs/limits.md states the limits in the code."""
+"""Oversized input is refused before it is expanded, and the manual states the limits in the code."""
 
 import re
 from pathlib import Path
@@ -76,7 +76,7 @@ def problems(rest, **options):
 
 
 def test_documented_limits_match_the_code():
-    page = (Path(__file__).parents[2] / "docs" / "limits.md").read_text()
+    page = (Path(__file__).parents[2] / "docs" / "input-limits.md").read_text()
     rows = re.findall(r"^\| (.+) \| (\d.*) \|$", page, re.MULTILINE)
     for (label, stated), (start, limit) in zip(rows, LIMITS.items(), strict=True):
         assert label.startswith(start)

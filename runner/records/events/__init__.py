@@ -1,1 +1,1 @@
-"""The types of the journal's events. ``docs/journal.md`` explains the fields."""
+"""The types of the journal's events. ``docs/reference/events.md`` explains the fields."""

@@ -48,8 +48,8 @@ def test_journal_index_groups_events_into_lists_by_type():
     assert (index.clocks, index.wipes) == (events[::2], events[1:2])
 
 
-def test_every_event_type_in_the_journal_documentation_is_declared_in_the_code():
-    page = (ROOT / "docs/journal.md").read_text()
+def test_journal_documentation_lists_exactly_the_declared_event_types():
+    page = (ROOT / "docs/reference/events.md").read_text()
     table = "".join(re.findall(r"^\| event \|.*\n((?:\|.*\n)+)", page, re.M))
     explained = {kind for row in table.splitlines() for kind in re.findall(r"`(\w+)`", row.split("|")[1])}
-    assert {"run", "sample"} <= explained <= TYPES.keys()
+    assert explained == TYPES.keys()
