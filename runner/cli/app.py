@@ -18,6 +18,12 @@ EXIT_CODES = (
     "\b\nExit codes: 0 held, 1 violated, 2 bad input (nothing was started), 3 inconclusive,\n"
     "4 aborted or could not run, 5 a fault could not be healed."
 )
+BEFORE_A_RUN = (
+    "\b\nBefore a run (none of these injects a fault):\n"
+    "  check finds mistakes in the file. It starts no nodes.\n"
+    "  plan shows which fault hits which nodes, and when. It starts no nodes.\n"
+    "  probe starts or connects to the nodes, and sends real queries and writes."
+)
 EXAMPLES = (
     "\b\nExamples:\n"
     "  seatrial doctor                                  check this machine's capabilities\n"
@@ -27,13 +33,13 @@ EXAMPLES = (
 )
 
 GROUPS = {
-    "Everyday commands": ("init", "check", "plan", "run", "gate"),
-    "Write a scenario": ("explain", "probe", "list", "schema"),
+    "Everyday commands": ("init", "check", "plan", "probe", "run", "gate"),
+    "Write a scenario": ("explain", "list", "schema"),
     "Run many trials": ("explore", "sweep", "watch"),
     "Examine results": ("report", "summary", "facts", "judge", "replay", "verify"),
     "Work on a live network": ("up", "inject", "exec", "down"),
     "Set up and clean up": ("doctor", "heal", "kube", "dashboard"),
-    "Chaos Toolkit": ("export", "import"),
+    "Convert to and from other tools": ("export", "import"),
 }
 COMMANDS = tuple(command for group in GROUPS.values() for command in group)
 """The commands in the order of the help text. Each has a module of the same name."""
@@ -104,7 +110,7 @@ def app_with_commands(names: Sequence[str]) -> typer.Typer:
         rich_markup_mode=None,
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
-        epilog=f"{EXAMPLES}\n\n{EXIT_CODES}",
+        epilog=f"{BEFORE_A_RUN}\n\n{EXAMPLES}\n\n{EXIT_CODES}",
     )
     app.callback()(seatrial)
     requested_commands = [name for name in COMMANDS if name in names]

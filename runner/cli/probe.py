@@ -25,7 +25,7 @@ EPILOG = (
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(epilog=EPILOG, short_help="Try a scenario's observers and workload, without faults.")(probe)
+    app.command(epilog=EPILOG, short_help="Try the queries and workload on running nodes.")(probe)
 
 
 def probe(

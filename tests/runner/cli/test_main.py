@@ -111,7 +111,8 @@ def test_command_summaries_in_help_are_not_truncated(call):
 
 def test_help_begins_with_the_everyday_commands(call):
     first_group = call("--help").output.partition("Everyday commands:\n")[2].partition("\n\n")[0]
-    assert [line.split()[0] for line in first_group.splitlines()] == ["init", "check", "plan", "run", "gate"]
+    names = [line.split()[0] for line in first_group.splitlines()]
+    assert names == ["init", "check", "plan", "probe", "run", "gate"]
 
 
 def test_version_option_prints_the_version(program):
