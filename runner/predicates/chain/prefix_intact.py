@@ -49,8 +49,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     rising, and the run waits for it. A wiped node that stays behind makes ``always`` unknown.
 
     A node that prunes old blocks, or was wiped, passes if it shares a later block with a node that returns
-    the old one. A node does not count as pruning if it has returned a deeper and older block, unless it has
-    lacked that block since a restart, and goes on to drop newer ones.
+    the old one. Pruning removes the oldest blocks first. So a node that returned block 10 when that was far
+    below its tip, but lacks block 90 closer to its tip, has lost data. A release that begins to prune is the
+    exception: it has lacked block 10 since its restart, and keeps dropping newer blocks.
     """
 
     allows_no_grace = True

@@ -210,7 +210,7 @@ class ObserveFields(Values):
     """
     log: Annotated[str, Field(min_length=1)] | None = None
     """Regular expression for the node's log. Named groups become facts: ``height=(?P<height>[0-9]+)``. More
-    than 500 matching lines per second and node make claims about a whole window unknown.
+    than 500 matching lines per second and node make checks of a whole window unknown.
     """
     ports: dict[str, PortField] | None = None
     """Ports by name; requests go to the first. Default: the preset's or the group's ports."""
