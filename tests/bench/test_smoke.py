@@ -18,6 +18,7 @@ ROOT = HERE.parents[1]
 NAMES = sorted(file.stem.removeprefix("bench_") for file in HERE.glob("bench_*.py"))
 SMALL = {
     "activities": "1",
+    "catch_rate": "redis-without-log",
     "cluster": "4",
     "contracts": "4",
     "deploy": "--trials 2 --pause 3",
@@ -26,7 +27,7 @@ SMALL = {
     "fault_rate": "1 --mix short",
     "graph": "100",
     "jobs": "--trials 2 --only auto",
-    "standard_gate": "loses-its-disk",
+    "standard_gate": "--nodes 1",
     "journal": "--nodes 20",
     "judged_load": "--minutes 1",
     "lab": "4",

@@ -1,0 +1,1 @@
+"""The cases and the scoring of ``bench_catch_rate.py``."""

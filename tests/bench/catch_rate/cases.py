@@ -1,0 +1,77 @@
+"""The networks of the three sets, and their healthy counterparts."""
+
+import re
+from collections.abc import Iterator
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+import yaml
+
+from runner.devnet import bugs
+
+SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
+SETS = ("planted", "real", "misconfigured")
+
+
+@dataclass(frozen=True)
+class Case:
+    set: str
+    name: str
+    folder: str
+    """The folder of ``scenarios`` to which the network's paths are relative."""
+    network: dict
+    parameters: dict = field(default_factory=dict)
+    symptom: str = ""
+    """Empty for a healthy network."""
+    log: str = ""
+
+
+def all_cases() -> list[Case]:
+    table = _read(Path(__file__).with_name("cases.yaml"))
+    return [*_planted(), *_real(table["real"]), *_misconfigured(table["misconfigured"])]
+
+
+def _read(file):
+    return yaml.safe_load(file.read_text())
+
+
+def _healthy(set_name, name, folder, source) -> Case:
+    network = source["network"]
+    if isinstance(network, str):
+        file = (SCENARIOS / folder / network).resolve()
+        folder, network = file.parent.name, _read(file)
+    network = network | {key: source[key] for key in ("workload", "recovery") if key in source}
+    return Case(set_name, f"{name}-healthy", folder, network, source.get("parameters", {}))
+
+
+def _planted() -> Iterator[Case]:
+    yield (healthy := _healthy("planted", "devnet", "standard", {"network": "network.yaml"}))
+    for bug in bugs.as_json()["bugs"]:
+        network = deepcopy(healthy.network)
+        for group in network["nodes"]:
+            needs_newer_peer = bug["name"] == "refuses-newer"
+            (group if needs_newer_peer else group["versions"]["v2"])["bugs"] = [bug["name"]]
+        symptom = f": {bug['expectation']}: .*{re.escape(bug['reason_has'])}"
+        yield replace(healthy, name=bug["name"], network=network, symptom=symptom)
+
+
+def _real(defects) -> Iterator[Case]:
+    for name, defect in defects.items():
+        case = _healthy("real", name, "known-bugs", _read(SCENARIOS / "known-bugs" / f"{name}.yaml"))
+        yield replace(case, name=name, symptom=defect["symptom"], log=defect.get("log", ""))
+        if "fixed" in defect:
+            yield replace(case, parameters=case.parameters | {"version": defect["fixed"]})
+
+
+def _misconfigured(programs) -> Iterator[Case]:
+    for program, source in programs.items():
+        yield (healthy := _healthy("misconfigured", program, source["folder"], source))
+        for name, mistake in source["mistakes"].items():
+            network = deepcopy(healthy.network)
+            if "env" in mistake:
+                network["nodes"]["env"] = mistake["env"]
+            else:
+                network["nodes"]["run"] += mistake["option"].split()
+            symptom, log = mistake["symptom"], mistake.get("log", "")
+            yield replace(healthy, name=f"{program}-{name}", network=network, symptom=symptom, log=log)
