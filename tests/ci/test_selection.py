@@ -9,6 +9,7 @@ import pytest
 from faults.fault import catalogue
 from runner.networks.drivers import DRIVERS
 from tests.ci import stages
+from tests.ci.dependencies import dependencies
 from tests.ci.shipped import SCENARIOS, by_scenario, matcher
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]  # collecting all tests is slow on a busy machine
@@ -89,3 +90,11 @@ def test_every_variant_that_a_core_marker_names_exists(collected):
     }
     assert named
     assert named <= collected.keys()
+
+
+def test_each_stage_depends_on_the_files_of_its_tests(collected, monkeypatch):
+    monkeypatch.chdir(SCENARIOS.parent)
+    files = {(stage, test.partition("::")[0]) for test, (stage, _) in collected.items()}
+    for stage in stages.FULL:
+        own = [name for one, name in files if one == stage]
+        assert dependencies(stage, own) == set(own)

@@ -1,8 +1,9 @@
-"""The CI jobs never lose a failure, and ``.ci/full`` reuses only the passes of the same commit."""
+"""The CI jobs never lose a failure, and ``.ci/full`` reuses a pass only while its files are unchanged."""
 
 import os
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -33,36 +34,42 @@ def test_ctrl_c_ends_the_job_although_the_stage_handles_it():
 STUBS = """
 set_up() { :; }
 apt_install() { :; }
-run_tests() { echo "$4" >>"$RAN"; [ "$4" != "$BROKEN" ]; }
+run_tests() { echo "$4" >>"$RAN"; [ "$BROKEN" != files ] || touch product.py; [ "$4" != "$BROKEN" ]; }
 """
-OTHERS = {"run", "matrix", "edges", "claims", "newest-python", *FULL} - {"agent", "docker"}
+ALL = {"run", "matrix", "edges", "claims", "newest-python", *FULL}
+OTHERS = ALL - {"agent", "docker"}
+ENV = os.environ | {"PYTHONPATH": str(ROOT)}
+FILES = {
+    ".ci/common.sh": STUBS,
+    "tests/agent/test_a.py": "from tests.docker.test_b import x",
+    "tests/docker/test_b.py": "read('docs/guide.md')",
+    "tests/system/test_c.py": '"""See docs/unread.md."""',
+    "docs/guide.md": "",
+}
 
 
 class Repository:
     """A copy of the CI scripts, in which stages of tests only log their names."""
 
-    def __init__(self, folder):
+    def __init__(self, folder, passed=OTHERS):
         self.path, self._ran = folder / "repository", folder / "ran"
         shutil.copytree(ROOT / ".ci", self.path / ".ci")
-        with (self.path / ".ci/common.sh").open("a") as file:
-            file.write(STUBS)
-        self._git("init")
-        self.commit()
+        for name, text in FILES.items():
+            self.append(name, text)
+        subprocess.run(["git", "init", "-q"], cwd=self.path, check=True)
+        names = subprocess.check_output(
+            [sys.executable, "-m", "tests.ci.dependencies", *passed], cwd=self.path, env=ENV, text=True
+        )
+        for name in names.split():
+            self.append(f".git/ci-passed/{name}", "")
 
-    def _git(self, *arguments):
-        identity = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgsign=false"]
-        return subprocess.check_output(["git", *identity, *arguments], cwd=self.path, text=True).strip()
-
-    def commit(self):
-        self._git("add", ".")
-        self._git("commit", "-m", "test")
-        passes = self.path / ".git/ci-passed" / self._git("rev-parse", "HEAD")
-        passes.mkdir(parents=True)
-        for stage in OTHERS:
-            (passes / stage).touch()
+    def append(self, name, text="# changed"):
+        (self.path / name).parent.mkdir(parents=True, exist_ok=True)
+        with (self.path / name).open("a") as file:
+            file.write(text)
 
     def call(self, *arguments, broken=""):
-        env = os.environ | {"RAN": str(self._ran), "BROKEN": broken, "PYTHONPATH": str(ROOT)}
+        env = ENV | {"RAN": str(self._ran), "BROKEN": broken}
         return subprocess.run([self.path / ".ci/full", *arguments], env=env, capture_output=True, text=True)
 
     def full(self, *arguments, broken=""):
@@ -75,14 +82,11 @@ class Repository:
         return {stage for state, stage in rows if state == "pending"}
 
 
-def test_full_continues_with_the_stages_that_have_not_passed_on_this_commit(tmp_path):
+def test_full_continues_with_the_stages_that_have_not_passed(tmp_path):
     repository = Repository(tmp_path)
     assert repository.full(broken="agent") == (1, ["agent", "docker"])
     assert repository.full() == (0, ["agent"])
     assert repository.full() == (0, [])
-    (repository.path / "change").touch()
-    repository.commit()
-    assert repository.full() == (0, ["agent", "docker"])
 
 
 def test_a_named_stage_runs_again_and_its_failure_cancels_an_earlier_pass(tmp_path):
@@ -96,16 +100,31 @@ def test_a_named_stage_runs_again_and_its_failure_cancels_an_earlier_pass(tmp_pa
 
 def test_full_fails_if_it_cannot_list_its_stages(tmp_path):
     repository = Repository(tmp_path)
-    (repository.path / "tests").mkdir()
-    (repository.path / "tests/__init__.py").write_text("raise SystemExit(1)")
-    repository.commit()
+    repository.append("tests/__init__.py", "raise SystemExit(1)")
     assert repository.full() == (1, [])
 
 
-def test_passes_are_neither_reused_nor_saved_with_uncommitted_changes(tmp_path):
+@pytest.mark.parametrize(
+    ("changed", "undone"),
+    [
+        ("runner/new.py", ALL),
+        ("tests/builders/data.json", ALL),
+        ("docs/unread.md", set()),
+        ("docs/guide.md", {"agent", "docker"}),
+        ("tests/docker/test_b.py", {"agent", "docker"}),
+        ("tests/system/test_c.py", {"system"}),
+        ("tests/runner/test_quick.py", set()),
+        ("tests/bench/bench_new.py", {"benchmarks"}),
+    ],
+)
+def test_a_change_undoes_only_the_passes_that_depend_on_it(tmp_path, changed, undone):
+    repository = Repository(tmp_path, passed=ALL)
+    repository.append(changed)
+    assert repository.pending() == undone | {"run", "newest-python"}
+
+
+def test_a_stage_whose_files_change_while_it_runs_has_not_passed(tmp_path):
     repository = Repository(tmp_path)
-    (repository.path / "change").touch()
-    assert repository.pending() > OTHERS
-    assert repository.full("agent") == (0, ["agent"])
-    (repository.path / "change").unlink()
+    assert repository.full("agent", broken="files") == (1, ["agent"])
+    (repository.path / "product.py").unlink()
     assert repository.pending() == {"agent", "docker"}
