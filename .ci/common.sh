@@ -91,6 +91,6 @@ install_all() {
 
 set_up() {
   required install_all
-  required python3 -m tests.cluster build ../shared/kubernetes/hyperkube.xz  # built from source if the file is absent
+  required python3 -m tests.cluster build ${SEATRIAL_CLUSTER_ARCHIVE:+"$SEATRIAL_CLUSTER_ARCHIVE"}
   required python3 -m tests.networks build docker-compose helm porcupine
 }

@@ -10,7 +10,7 @@ import sys
 from collections import Counter
 from pathlib import Path
 
-from tests.ci import skips
+from tests.ci import growth, skips
 from tests.ci.plugin import VARIABLE
 
 MAX_RETRIES = 20
@@ -33,7 +33,8 @@ def review(path: Path, code: int, *, retry: bool = True) -> list[str]:
         problems.append(f"pytest exited with code {code}; {record['unfinished']} tests did not run")
     if not retry:
         return problems + [f"{test} failed twice" for test in failed]
-    _print_durations(Counter(record["seconds"]))
+    _print_durations(seconds := Counter(record["seconds"]))
+    growth.record(path.parent, seconds)
     problems += [f"{test} failed and is not retried: {why}" for test, why in failed.items() if why]
     live = [test for test, why in failed.items() if not why]
     if len(live) > MAX_RETRIES:
@@ -48,10 +49,7 @@ def review(path: Path, code: int, *, retry: bool = True) -> list[str]:
 
 
 def _print_durations(tests: Counter[str]) -> None:
-    files: Counter[str] = Counter()
-    for test, seconds in tests.items():
-        files[test.partition("::")[0]] += seconds
-    for title, durations in (("files", files), ("tests", tests)):
+    for title, durations in (("files", growth.by_file(tests)), ("tests", tests)):
         print(f"== slowest {title}, of {tests.total():.0f} s over all workers")
         for name, seconds in durations.most_common(20):
             print(f"{seconds:7.1f} s  {name[:150]}")

@@ -178,6 +178,7 @@ PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
             "exporters": "github.com/open-telemetry/opentelemetry-collector-contrib/exporter/fileexporter",
         },
     ),
+    "actionlint": CondaProgram(("actionlint=1.7.12",), "bin/actionlint", "ten seconds"),
     "consul": CondaProgram(("consul=1.7.3",), "bin/consul", "half a minute"),
     "docker-compose": CondaProgram(("docker-compose=5.5.1",), "bin/docker-compose", "half a minute"),
     "etcd": PackagedProgram("etcd-server"),
