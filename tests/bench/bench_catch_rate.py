@@ -14,6 +14,7 @@ import sys
 import tempfile
 import time
 from contextlib import suppress
+from dataclasses import asdict
 from itertools import product
 from pathlib import Path
 from statistics import median
@@ -27,16 +28,16 @@ from tests.bench.catch_rate import scoring  # noqa: E402
 from tests.bench.catch_rate.cases import SCENARIOS, SETS, Case, all_cases  # noqa: E402
 
 GATES = {"current": "HEAD", "0.5.0": "7b8be64c"}
+PRODUCT = ("runner", "faults", "seatrial", "scenarios")
 
 
 def checkout(gate: str, out: Path) -> Path:
-    """Unpack a gate's commit into a folder of that name, so that no other commit reuses its results."""
-    commit = subprocess.check_output(
-        ["git", "rev-parse", "--short=8", GATES[gate]], cwd=ROOT, text=True
-    ).strip()
+    """Unpack a gate into a folder that is named after the last commit that changed the product."""
+    last_change = ["git", "log", "-1", "--format=%h", "--abbrev=8", GATES[gate], "--", *PRODUCT]
+    commit = subprocess.check_output(last_change, cwd=ROOT, text=True).strip()
     (source := out / commit / "source").mkdir(parents=True, exist_ok=True)
     # Both gates must test the same built-in network.
-    for part in ([commit, "runner", "faults", "seatrial", "scenarios"], ["HEAD", "runner/devnet"]):
+    for part in ([commit, *PRODUCT], ["HEAD", "runner/devnet"]):
         archive = subprocess.check_output(["git", "archive", *part], cwd=ROOT)
         subprocess.run(["tar", "x", "-C", source], input=archive, check=True)
     return source
@@ -74,14 +75,16 @@ def run_gate(case: Case, source: Path, folder: Path, *options: str) -> dict | No
 def measure(case: Case, source: Path) -> dict | None:
     folder = source.parent / case.name
     if (saved := folder / "result.json").exists():
-        return json.loads(saved.read_text())
+        result = json.loads(saved.read_text())
+        if result["case"] == asdict(case):
+            return result
     if not (result := run_gate(case, source, folder)):
         return None
     if result["outcome"] == scoring.OTHER_SYMPTOM:
         whole = run_gate(case, source, folder / "all", "--all")
         if whole and whole["outcome"] == scoring.CAUGHT:
             result |= {"outcome": f"{scoring.CAUGHT} (symptom with --all)", "evidence": whole["evidence"]}
-    saved.write_text(json.dumps(result))
+    saved.write_text(json.dumps(result | {"case": asdict(case)}))
     return result
 
 
