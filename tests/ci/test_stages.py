@@ -10,6 +10,8 @@ import pytest
 
 from tests.ci.stages import FULL
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).resolve().parents[2]
 
 

@@ -17,7 +17,6 @@ from runner.plan import planner
 from runner.scenario import load
 from tests.system.conftest import ROOT
 
-pytestmark = pytest.mark.quick
 LIVE = ROOT / "scenarios" / "spacemesh" / "live"
 LAYER_S, STEADY_AT_S = 12, 150
 HELPERS = ("poet1", "beacon1")

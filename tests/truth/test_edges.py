@@ -12,6 +12,8 @@ from tests.truth.edges.scripts import NODES, Fault, Script, Spells
 from tests.truth.properties import INDECISIVE, WORSE_IS_BETTER
 from tests.truth.tally import edge_seeds
 
+pytestmark = pytest.mark.long
+
 FAST, SLOW = dict.fromkeys(NODES, 0.004), dict.fromkeys(NODES, 0.44)
 BASE = Script(0, "rollback", "kill", 3.1, FAST, {"n1": 0.1, "n2": 0.1, "n3": 2.0}, 0.01, 0.0, 0.5, 0.0)
 CASES = {

@@ -21,6 +21,8 @@ from tests.truth.matrix.results import by_world, failures, load_scenario, simula
 from tests.truth.matrix.rows import BY_NAME, REFUSED, ROWS
 from tests.truth.matrix.rules import RULES
 
+pytestmark = pytest.mark.long
+
 TOPICS = sorted({row.topic for row in ROWS})
 cells = cache(lambda: list(matrix()))
 
@@ -69,7 +71,6 @@ def test_simulated_faults_are_verified_and_healed(name):
     assert judge(*simulate_world([healthy])).verdict == "held"
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("topic", TOPICS)
 def test_sampled_cells_get_the_verdict_that_the_manual_promises(topic):
     assert failures(sample(topic)) == ([], [])

@@ -11,7 +11,11 @@ from tests.builders.journals import Journal, World, expect, names, scenario
 
 NODES = names(4)
 SPLIT, SLOW_LINKS = 30.2, {"links": {"blocks": [NODES], "shaped": [[0, 0, {"delay_ms": 150}]]}}
-pytestmark = [pytest.mark.parametrize("seed", range(8)), pytest.mark.parametrize("every_s", [0.5, 2, 5])]
+pytestmark = [
+    pytest.mark.long,
+    pytest.mark.parametrize("seed", range(8)),
+    pytest.mark.parametrize("every_s", [0.5, 2, 5]),
+]
 
 
 @pytest.fixture(autouse=True)

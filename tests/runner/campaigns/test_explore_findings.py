@@ -28,6 +28,8 @@ from tests.runner.campaigns.test_explore_evidence import PAUSE
 from tests.runner.campaigns.test_explore_strategy import AFTER, store
 from tests.runner.predicates.service.test_linearizable import recorded, stale
 
+pytestmark = pytest.mark.long
+
 RESTART = {"restart": {"pick": 1}}
 PHASES = {"up": "after", "agree": "after"}
 

@@ -26,6 +26,8 @@ from tests.builders.journals import expect, scenario
 from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds
 from tests.runner.predicates.service.test_available import served
 
+pytestmark = pytest.mark.long
+
 AFTER = "{after: faults, within: 90s, that: {is: leader, share: exactly 1}}"
 
 

@@ -19,6 +19,8 @@ from runner.plan.render.formats import as_json
 from runner.scenario import load
 from runner.scenario.timeline.steps import TIMELINE_ONLY
 
+pytestmark = pytest.mark.long
+
 ROOT = Path(__file__).resolve().parents[3]
 SCENARIOS = sorted(
     p

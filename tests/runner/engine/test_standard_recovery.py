@@ -8,6 +8,8 @@ from runner.engine.stall_extension import StallExtension
 from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from tests.builders.simulated_engine import simulated_run
 
+pytestmark = pytest.mark.long
+
 SPLITS = [{"for": "4s", "partition": "halves", "name": name} for name in ("first", "second")]
 DEADLINE_S = 40
 WAIVER = {"check": "agree", "fact": "state", "reason": "the simulated nodes have none"}

@@ -11,6 +11,8 @@ from tests.builders.journals import Journal, World, names
 from tests.builders.workload_events import Load
 from tests.recorded import store
 
+pytestmark = pytest.mark.long
+
 NODES = names(3)
 STOP, START, END = 30.0, 32.0, 50.0
 POINT = ["height", "hash"]

@@ -10,6 +10,8 @@ from tests.builders import journals
 from tests.builders.journals import Journal, World, names
 from tests.builders.workload_events import Load
 
+pytestmark = pytest.mark.long
+
 NODES = names(4)
 SPLIT, HEAL, KILL, RESTART, END = 12.0, 24.0, 50.0, 53.0, 80.0
 

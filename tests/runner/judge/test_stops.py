@@ -12,6 +12,8 @@ from runner.reports.run_summary import summary
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.builders.workload_events import Load
 
+pytestmark = pytest.mark.long
+
 SIGNALLED = 10.0
 PANIC = "panic: close of closed channel"
 NO_CRASH = expect("always", "no_crash")

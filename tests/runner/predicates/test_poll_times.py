@@ -13,6 +13,8 @@ from runner.scenario import load
 from runner.scenario.model import Expectation, Named
 from tests.builders.journals import Journal, World
 
+pytestmark = pytest.mark.long
+
 EL, CL = ["el1", "el2", "el3"], ["cl1", "cl2", "cl3"]
 START, END = 8, 10
 FACTS = {

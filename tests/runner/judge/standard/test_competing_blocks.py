@@ -9,6 +9,8 @@ from runner.judge.live.live_judge import LiveJudge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, names
 
+pytestmark = pytest.mark.long
+
 NODES = names(3)
 BLOCK_S, HEAL, END = 4, 22, 47.5
 TIP = int(END / BLOCK_S)

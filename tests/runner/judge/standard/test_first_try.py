@@ -19,6 +19,8 @@ from tests.builders import journals
 from tests.builders.journals import Journal, World, chain, names
 from tests.builders.simulated_engine import simulated_run
 
+pytestmark = pytest.mark.long
+
 NODES = names(3)
 MESH = list(combinations(NODES, 2))
 QUERY = {"http": "/", "ports": {"api": 80}, "facts": {"height": "height", "finalized": ["height", "hash"]}}

@@ -15,6 +15,8 @@ from tests.runner.judge.test_standard_checks import failed
 from tests.truth.phrases.recording import events_of, journal_of, scenario_of
 from tests.truth.phrases.world import NODES, START, Script
 
+pytestmark = pytest.mark.long
+
 HEAL = START + 4
 BASE = {
     "step": "kill",

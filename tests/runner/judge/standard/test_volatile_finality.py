@@ -8,6 +8,8 @@ from runner.scenario import load
 from tests.builders import ethereum
 from tests.builders.journals import Journal, World, names
 
+pytestmark = pytest.mark.long
+
 NODES = names(4)
 KILL, START, END = 30.0, 32.0, 70.0
 CHECKPOINTS = "justified", "finalized", "finalized_slot"

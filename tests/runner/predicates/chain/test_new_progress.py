@@ -7,6 +7,8 @@ from runner.judge.live.live_judge import LiveJudge
 from tests.builders.ethereum import CL, EL, START, Devnet
 from tests.builders.journals import Journal, World, expect, names, scenario
 
+pytestmark = pytest.mark.long
+
 NODES = names(4)
 KILLED, BACK = 15.0, 17.0
 PROGRESS = {"progress": "height"}

@@ -17,6 +17,8 @@ from tests.builders.workload_events import Load
 from tests.runner.predicates.service.test_linearizable import editing, recorded
 from tests.runner.scenario import scenario_texts
 
+pytestmark = pytest.mark.long
+
 N = names(5)
 DOWN = {"is": "down"}
 

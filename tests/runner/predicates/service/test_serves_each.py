@@ -8,6 +8,8 @@ from runner.predicates.service.serves import Serves
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
 
+pytestmark = pytest.mark.long
+
 NODES = names(3)
 HEALED_AT = 35.0
 OK, SLOW, REFUSED, TIMEOUT = ("ok", 4.0), ("ok", 900.0), ("refused", "no leader"), ("unknown", "timeout")

@@ -8,6 +8,8 @@ from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
 
+pytestmark = pytest.mark.long
+
 NODES = names(3)
 HEALED_AT = 35.0
 SAMPLE_S = 0.5
