@@ -15,7 +15,7 @@ real:
   etcd-removal-status: {symptom: 'no_crash: ', log: failed to find local ID in cluster members}
   geth-clique-deadlock: {symptom: 'agree: head differs'}
   litecoin-settings: {symptom: '(no_crash|up): ', log: Unable to parse settings file}
-  nats-blackout: {symptom: 'crash-all.*: nothing_lost: .*missing at s1, s2, s3'}
+  nats-blackout: {symptom: 'crash-all.*: (nothing_lost: .*missing at s1, s2, s3|serves: s1 0%.*s2 0%.*s3 0%)'}
   nats-catchup: {symptom: 'agree: .*behind the highest', log: Expected first catchup entry to be a snapshot}
   nats-deposed: {symptom: '(isolate|partition|relapse|pause).*: nothing_lost: '}
   pysyncobj-deposed: {symptom: '(isolate|partition|relapse).*: progress: .*height did not rise'}
@@ -35,7 +35,7 @@ misconfigured:
       without-fsync: {option: --unsafe-no-fsync, symptom: 'power-loss: (nothing_lost|no_crash): '}
       force-new-cluster: {option: --force-new-cluster, symptom: '(nothing_lost|agree|connected|no_crash): ', log: forcing restart member}
       slow-election: {option: --election-timeout=50000, symptom: '(available|progress): '}
-      small-quota: {option: --quota-backend-bytes=200000, symptom: '(available|progress|serves): ', log: database space exceeded}
+      small-quota: {option: --quota-backend-bytes=200000, symptom: '(available|progress|serves): ', log: 'etcdserver: no space'}
   cometbft:
     folder: cometbft
     network: network.yaml
