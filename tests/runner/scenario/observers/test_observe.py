@@ -172,7 +172,7 @@ def test_documented_examples_load_without_errors(fragment):
     head = "seatrial: 1\ntimeline: [{at: 1s, for: 1s, kill: n1}]\n"
     network = "network:\n  driver: local\n  nodes: {count: 3, run: [x]}\n"
     example = head + network + textwrap.indent(fragment, "" if fragment.startswith("expect") else "  ")
-    assert load(example).problems == []
+    assert load(fragment if fragment.startswith("seatrial:") else example).problems == []
 
 
 @pytest.mark.parametrize(
