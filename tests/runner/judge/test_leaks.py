@@ -6,6 +6,8 @@ from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.builders.workload_events import Load
 
+pytestmark = pytest.mark.long
+
 NODES = names(3)
 SIDES = [NODES[:1], NODES[1:]]
 BOUNDS = ["open_files <= before + 10", "threads < 20", "handles <= 150% of before"]

@@ -27,6 +27,8 @@ from runner.reports.gate import render_text
 from runner.scenario.checks.standard_checks import standard_checks
 from tests.runner.campaigns.builders import gate, results
 
+pytestmark = pytest.mark.long
+
 VERSIONS = {"version": "old", "versions": {"new": {"run": ["new", "$data"]}}}
 NODES = {"count": 4, "run": ["old", "$data"], **VERSIONS}
 HALT = {"when": {"log": "NEEDED"}, "within": "2m"}

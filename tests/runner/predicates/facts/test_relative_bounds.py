@@ -15,6 +15,8 @@ from runner.scenario import load
 from tests.builders.journals import Journal, World, chain, expect, names, scenario, that
 from tests.runner.reports.test_violations import report
 
+pytestmark = pytest.mark.long
+
 NODES = names(3)
 START, END = 8, 10
 MIB = 2**20

@@ -6,6 +6,8 @@ from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load, runs
 
+pytestmark = pytest.mark.long
+
 N = names(4)
 AUDITED = {"audits": True, "values": ["find", "read"], "read_at": N, "fanout": 3}
 
