@@ -18,7 +18,7 @@ _SEPARATE = re.compile(r"tests/(.*/)?test_\w+\.py|tests/bench/.*|.*\.md|\.ci/dur
 """Tests, benchmarks and documents count only for the stages that use them. Any other file counts for all."""
 _MENTION = re.compile(r"\btest_\w+|\btests\.bench\b|[\w-]*\.md\b")
 _DOCSTRING = re.compile(r'(?:\A|:\n +)""".*?"""', re.DOTALL)
-_FULL_MARKER = re.compile(r"mark\.(full|system)\b")
+_FULL_MARKER = re.compile(r"mark\.(full|system)\b|\bci\.marks\b")
 
 
 def project_files() -> list[str]:
