@@ -9,8 +9,8 @@ from pathlib import Path
 import yaml
 
 from runner.devnet import bugs
+from tests.ci.shipped import SCENARIOS
 
-SCENARIOS = Path(__file__).resolve().parents[3] / "scenarios"
 SETS = ("planted", "real", "misconfigured")
 
 

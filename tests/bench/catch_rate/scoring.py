@@ -12,9 +12,9 @@ CAUGHT, OTHER_SYMPTOM, MISSED, UNDECIDED = "refused", "refused for another sympt
 LAUNCHED, FALSE_REFUSAL = "launched", "falsely refused"
 
 
-def violations(gate: Path):
+def violations(gate: Path, trials: list[dict]):
     """Yield each violated check of the candidate, with its trial's folder."""
-    for trial in json.loads((gate / "gate.json").read_text())["trials"]:
+    for trial in trials:
         if trial["verdict"] == "violated":
             run = gate / "trials" / trial["run"]
             for result in json.loads((run / "verdict.json").read_text())["expectations"]:
@@ -29,7 +29,7 @@ def outcome(case: Case, gate: Path) -> tuple[str, str]:
         return MISSED if case.symptom else LAUNCHED, ""
     if decision["answer"] != "do not launch":
         return UNDECIDED, decision["reasons"][0]
-    found = list(violations(gate))
+    found = list(violations(gate, decision["trials"]))
     for text, run in found if case.symptom else ():
         logs = (log.read_text(errors="replace") for log in run.glob("logs/*.log"))
         if re.search(case.symptom, text) and (not case.log or any(case.log in log for log in logs)):
