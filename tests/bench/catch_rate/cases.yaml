@@ -7,7 +7,7 @@ real:
   consul-disk-stall: {symptom: 'stall.*: available: '}
   consul-node-id: {symptom: 'no_crash: ', log: uuid string is wrong length}
   etcd-alarm-list: {symptom: 'no_crash: ', log: failed to recover v3 backend from snapshot, fixed: 3.5.30}
-  etcd-compaction-kill: {symptom: 'never_back: ', log: compact, fixed: 3.5.30}
+  etcd-compaction-kill: {symptom: 'never_back: ', log: 'store.index: compact', fixed: 3.5.30}
   etcd-defrag-full: {symptom: 'no_crash: ', log: defrag, fixed: 3.5.30}
   etcd-defrag-kill: {symptom: 'agree: ', log: defrag, fixed: 3.5.30}
   etcd-early-ack: {symptom: 'nothing_lost: ', fixed: 3.5.30}
