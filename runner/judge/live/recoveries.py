@@ -50,6 +50,12 @@ class Recoveries:
         windows = self._run.opened_windows(expectation)
         return [(name, self._recovery(expectation, name, opens, began)) for name, opens, began in windows]
 
+    @property
+    def awaits_tie(self) -> bool:
+        """Whether competing blocks may yet turn out to be a fork."""
+        snapshot = self._run.history.snapshot
+        return snapshot is not None and snapshot.t <= self._awaits_tie_until
+
     def any_is_undecided(self, t: float) -> bool:
         """Return whether an explicit recovery needs more blocks, or may be failing again."""
         return any(one.is_undecided(t) for one in self._recoveries.values() if not one.expectation.standard)
@@ -87,7 +93,7 @@ class Recoveries:
         if has_recovered and (snapshot := self._run.history.snapshot):
             if snapshot.t <= self._awaits_turns_until:
                 return RecoveryStatus(False, True, unmet="a validator has yet to propose")
-            if snapshot.t <= self._awaits_tie_until:
+            if self.awaits_tie:
                 return RecoveryStatus(False, True, unmet="two blocks compete for one height")
         return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet)
 

@@ -80,3 +80,13 @@ def test_a_tie_on_a_chain_that_may_rest_is_awaited_for_one_deadline():
 def test_a_tie_in_the_steady_state_needs_no_new_common_block(fork, result):
     verdict = judge(scenario_of(), events_of(range(fork, TIP + 1), 70, heal=54, zero=END))
     assert [one.verdict for one in verdict.expectations if one.phase == "before"] == [result]
+
+
+@pytest.mark.parametrize(("forked", "is_finished"), [([], True), ([TIP], False)])
+@pytest.mark.parametrize("recovery", ["12s", "60s"])
+def test_a_tie_keeps_the_window_open_that_a_brief_run_ends_with(forked, is_finished, recovery):
+    watch = LiveJudge(scenario_of(recovery=recovery))
+    for event in events_of(forked, END, ends=False):
+        watch.feed(event)
+    (window,) = (one for one in watch.pending(END) if one.phase == "after")
+    assert (window.state in ("held", "closed")) == is_finished
