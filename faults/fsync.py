@@ -37,6 +37,9 @@ class Fsync(Fault, Targets, kind="fsync"):
     """Whether calls block until the step ends."""
     fail: bool = False
     """Whether calls fail with ``EIO``."""
+    optional: bool = False
+    """Whether a trial with other faults can hold although this one is not triggered. The verdict then lists
+    it as not checked."""
 
     @model_validator(mode="after")
     def _one_effect(self) -> Fsync:

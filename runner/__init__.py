@@ -11,7 +11,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:  # importing typing would delay ``seatrial inject``
     from typing import Any
 
-__version__ = "0.5.0"
+__version__ = "0.6.0"
 
 
 def discover(discover_system: bool = True) -> dict[str, Any]:

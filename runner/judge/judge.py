@@ -10,7 +10,7 @@ from itertools import islice, product, takewhile
 from math import inf
 
 from runner.judge.claims.fault_verification import Proof, prove
-from runner.judge.claims.optional_faults import required_proofs
+from runner.judge.claims.optional_faults import required_proofs, untriggered
 from runner.judge.decision.view import View
 from runner.judge.excuses import doubts, forced_stops
 from runner.judge.excuses.host_stalls import HostStalls
@@ -200,6 +200,7 @@ def judge(
     recorded = (*incidents(index, history), *excused_incidents(containers))
     dropped = () if index.zero is None else tuple(switched_off(scenario, index))
     lacking += (one for one in dropped if one.check == "serves")
+    lacking += untriggered(scenario, proofs)
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
         run=str(header.get("run", "")),

@@ -23,6 +23,8 @@ scenarios:  # those that refuse most often come first
   - {file: mixed-partition.yaml, optional: true, adapt: mixed, trial: mixed}
   - {file: upgrade.yaml, optional: true}
   - {file: power-loss.yaml, optional: true, adapt: disk}
+  - {file: disk-stall.yaml, optional: true, adapt: [local, disk, main]}
+  - {file: restart-isolated.yaml, optional: true, adapt: [local, main]}
   - {file: membership.yaml, optional: true, adapt: [membership, relay]}
   - {file: epoch.yaml, optional: true, adapt: [epoch, relay]}
   - {file: slow-links.yaml, optional: true}

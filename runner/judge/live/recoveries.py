@@ -51,10 +51,12 @@ class Recoveries:
         return [(name, self._recovery(expectation, name, opens, began)) for name, opens, began in windows]
 
     @property
-    def awaits_tie(self) -> bool:
-        """Whether competing blocks may yet turn out to be a fork."""
-        snapshot = self._run.history.snapshot
-        return snapshot is not None and snapshot.t <= self._awaits_tie_until
+    def awaited(self) -> str:
+        """What may yet turn a recovery into a violation; empty if nothing."""
+        t = snapshot.t if (snapshot := self._run.history.snapshot) else inf
+        if t <= self._awaits_turns_until:
+            return "a validator has yet to propose"
+        return "two blocks compete for one height" if t <= self._awaits_tie_until else ""
 
     def any_is_undecided(self, t: float) -> bool:
         """Return whether an explicit recovery needs more blocks, or may be failing again."""
@@ -90,11 +92,8 @@ class Recoveries:
         if self._run.history.memory.sample_s > 2 * EDGE_S and not is_closed:
             has_recovered &= now > recovery.state.last_met + EDGE_S
         unmet = "" if recovery.last.answer is Answer.HELD else recovery.last.reason
-        if has_recovered and (snapshot := self._run.history.snapshot):
-            if snapshot.t <= self._awaits_turns_until:
-                return RecoveryStatus(False, True, unmet="a validator has yet to propose")
-            if self.awaits_tie:
-                return RecoveryStatus(False, True, unmet="two blocks compete for one height")
+        if has_recovered and self.awaited:
+            return RecoveryStatus(False, True, unmet=self.awaited)
         return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet)
 
     def _has_outlasted_hold(self, recovery: LiveRecovery) -> bool:

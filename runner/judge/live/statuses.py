@@ -44,7 +44,7 @@ def statuses(
             _during_status(run, expectation, occurrence, now) for occurrence in run.occurrences(expectation)
         ]
     opened = (_after_status(name, one, now) for name, one in recoveries.of(expectation, now))
-    if expectation.standard and recoveries.awaits_tie:
+    if expectation.standard and recoveries.awaited:
         return [one if one.answer is Answer.VIOLATED else replace(one, state="open") for one in opened]
     return [
         replace(one, left_s=0.0) if expectation.standard and one.state == "held" else one for one in opened

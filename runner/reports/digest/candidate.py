@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from runner.reports.digest.model import Item, Mark, Record
 
-_BEYOND_THE_GATE = ("Byzantine nodes", "failing disks", "long runs")
+_BEYOND_THE_GATE = ("Byzantine nodes", "full or failing disks", "long runs")
 _COMPARISONS = {
     "new": "the failure is new: {previous} passed {scenarios} in one repeat",
     "same": "the failure is not new: {previous} also failed {scenarios}",

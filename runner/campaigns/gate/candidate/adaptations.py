@@ -20,13 +20,24 @@ from runner.scenario.standard.conditions import declared_blocks
 from runner.scenario.standard.voting_power import POWER, power_facts
 
 Adaptation = Literal[
-    "leader", "groups", "relay", "mixed", "disk", "resync", "containers", "membership", "epoch", "pace"
+    "leader",
+    "main",
+    "groups",
+    "relay",
+    "mixed",
+    "local",
+    "disk",
+    "resync",
+    "containers",
+    "membership",
+    "epoch",
+    "pace",
 ]
 MAX_EPOCH_S = 600
 REGROWTH_S = 60
 """The time for a young chain to make its unsynced blocks again, for which a declared deadline has no room."""
 MIN_PACE, MIN_RANDOM_PACE = "45%", "20%"
-_ON_NODES = ("kill", "pause", "isolate", "restart", "request", "clock", "power_loss")
+_ON_NODES = ("kill", "pause", "isolate", "restart", "request", "clock", "power_loss", "fsync")
 
 
 def _leader_fact(draft: Draft) -> str | None:
@@ -38,6 +49,14 @@ def _leader(draft: Draft) -> None:
     if not (fact := _leader_fact(draft)):
         raise Unsupported("there is no fact 'leader' or 'proposes'")
     draft.step(*_ON_NODES)[1].update(where=fact, pick="any 1")
+
+
+def _main(draft: Draft) -> None:
+    """Take the leader, or else the validator with the most stake."""
+    if _leader_fact(draft) == "leader":
+        _leader(draft)
+    elif len({node.stake for node in draft.voters}) > 1:
+        draft.step(*_ON_NODES)[1].update(of=max(draft.voters, key=lambda one: one.stake).name, pick="any 1")
 
 
 def _groups(draft: Draft) -> None:
@@ -68,6 +87,11 @@ def _mixed(draft: Draft) -> None:
     draft.is_mixed = True
 
 
+def _local(draft: Draft) -> None:
+    if not driver_keys(draft.network.driver).starts_nodes:
+        raise Unsupported("this needs 'driver: local'")
+
+
 def _disk(draft: Draft) -> None:
     if not is_disposable(draft.network):
         raise Unsupported("the gate does not erase data in an existing network")
@@ -75,6 +99,8 @@ def _disk(draft: Draft) -> None:
     names_data = re.search(r"\$\{?data\b", str(draft.raw_network))
     if not (is_known or (names_data and driver_keys(draft.network.driver).starts_nodes)):
         raise Unsupported("no node is given a data folder, such as $data")
+    if "fsync" in draft.steps[0] and all(group.use == "devnet" for group in draft.groups):
+        raise Unsupported("the built-in network never calls fsync")
     if any("power_loss" in step for step in draft.steps):
         _prepare_power_loss(draft)
 
@@ -141,9 +167,11 @@ def _pace(draft: Draft) -> None:
 
 ADAPTATIONS: Mapping[Adaptation, Callable[[Draft], None]] = {
     "leader": _leader,
+    "main": _main,
     "groups": _groups,
     "relay": _relay,
     "mixed": _mixed,
+    "local": _local,
     "disk": _disk,
     "resync": wipe_each_group,
     "containers": _containers,
