@@ -8,6 +8,7 @@ from pathlib import Path
 
 import yaml
 
+from faults.fields import as_list
 from runner.devnet import bugs
 from tests.ci.shipped import SCENARIOS
 
@@ -59,6 +60,8 @@ def _planted() -> Iterator[Case]:
 def _real(defects) -> Iterator[Case]:
     for name, defect in defects.items():
         case = _healthy("real", name, "known-bugs", _read(SCENARIOS / "known-bugs" / f"{name}.yaml"))
+        for load in as_list(case.network.get("workload", [])):
+            load.pop("to", None)  # the gate may cut off that node, which would rightly end a lease
         yield replace(case, name=name, symptom=defect["symptom"], log=defect.get("log", ""))
         if "fixed" in defect:
             yield replace(case, parameters=case.parameters | {"version": defect["fixed"]})

@@ -11,7 +11,7 @@ real:
   etcd-defrag-full: {symptom: 'no_crash: ', log: defrag, fixed: 3.5.30}
   etcd-defrag-kill: {symptom: 'agree: ', log: defrag, fixed: 3.5.30}
   etcd-early-ack: {symptom: 'nothing_lost: ', fixed: 3.5.30}
-  etcd-lease-revoked: {symptom: '(stall|leader).*: nothing_lost: ', fixed: 3.5.30}
+  etcd-lease-revoked: {symptom: '(stall|leader).*: (nothing_lost|progress|serves): ', log: lease not found, fixed: 3.5.30}
   etcd-removal-status: {symptom: 'no_crash: ', log: failed to find local ID in cluster members}
   geth-clique-deadlock: {symptom: 'agree: head differs'}
   litecoin-settings: {symptom: '(no_crash|up): ', log: Unable to parse settings file}
