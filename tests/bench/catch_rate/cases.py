@@ -60,6 +60,8 @@ def _planted() -> Iterator[Case]:
 def _real(defects) -> Iterator[Case]:
     for name, defect in defects.items():
         case = _healthy("real", name, "known-bugs", _read(SCENARIOS / "known-bugs" / f"{name}.yaml"))
+        if defect.get("idle"):
+            case.network["waive"] = {"check": "progress", "reason": "the workload does not write"}
         for load in as_list(case.network.get("workload", [])):
             load.pop("to", None)  # the gate may cut off that node, which would rightly end a lease
         yield replace(case, name=name, symptom=defect["symptom"], log=defect.get("log", ""))

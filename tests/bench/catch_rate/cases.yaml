@@ -1,18 +1,18 @@
 # 'symptom' is searched in "TRIAL: CHECK: REASON" of each violated check, and 'log' in that trial's node logs.
 
 # Each takes the network, parameters and workload of its file in scenarios/known-bugs, but not its faults.
-# 'fixed' is a release without any listed defect.
+# 'fixed' is a release without any listed defect. 'idle' adds the waiver that the gate asks for if nothing writes.
 real:
   cometbft-blocksync: {symptom: '(available|progress): .*finalized did not', fixed: 0.38.26}
   consul-disk-stall: {symptom: 'stall.*: available: '}
   consul-node-id: {symptom: 'no_crash: ', log: uuid string is wrong length}
-  etcd-alarm-list: {symptom: 'no_crash: ', log: failed to recover v3 backend from snapshot, fixed: 3.5.30}
+  etcd-alarm-list: {symptom: 'no_crash: ', log: failed to recover v3 backend from snapshot, idle: true, fixed: 3.5.30}
   etcd-compaction-kill: {symptom: 'never_back: ', log: 'store.index: compact', fixed: 3.5.30}
   etcd-defrag-full: {symptom: 'no_crash: ', log: defrag, fixed: 3.5.30}
   etcd-defrag-kill: {symptom: 'agree: ', log: defrag, fixed: 3.5.30}
   etcd-early-ack: {symptom: 'nothing_lost: ', fixed: 3.5.30}
   etcd-lease-revoked: {symptom: '(stall|leader).*: (nothing_lost|progress|serves): ', log: lease not found, fixed: 3.5.30}
-  etcd-removal-status: {symptom: 'no_crash: ', log: failed to find local ID in cluster members}
+  etcd-removal-status: {symptom: 'no_crash: ', log: failed to find local ID in cluster members, idle: true}
   geth-clique-deadlock: {symptom: 'agree: head differs'}
   litecoin-settings: {symptom: '(no_crash|up): ', log: Unable to parse settings file}
   nats-blackout: {symptom: 'crash-all.*: (nothing_lost: .*missing at s1, s2, s3|serves: s1 0%.*s2 0%.*s3 0%)'}

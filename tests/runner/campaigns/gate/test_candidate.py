@@ -168,6 +168,21 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
     assert folder.gate_of(json.loads(json.dumps(data))).candidate == loaded.gate.candidate
 
 
+@pytest.mark.parametrize("name", ["disk-stall", "restart-isolated"])
+def test_the_validator_with_the_most_stake_stands_in_for_a_leader(tmp_path, name):
+    file = only(tmp_path, name)
+    scenario = read(tmp_path, file, nodes=NODES | {"stake": [1, 1, 10, 1]}).scenarios[name]
+    assert {one.chosen.targets for seed in range(4) for one in occurrences(scenario, seed)[1:]} == {("n3",)}
+    assert read(tmp_path, file, observe="etcd").scenarios[name].timeline[1].fault.where
+
+
+def test_the_built_in_network_loses_power_although_its_disks_cannot_stall(tmp_path):
+    nodes = {"count": 4, "use": "devnet"}
+    loaded = read(tmp_path, only(tmp_path, "disk-stall", "power-loss"), nodes=nodes, observe=None)
+    (scenario,) = loaded.scenarios.values()
+    assert occurrences(scenario, 1)[-1].fault.kind == "power_loss"
+
+
 def test_deployed_nodes_are_discovered_once_and_replaced_on_the_candidate(tmp_path):
     calls = []
 
@@ -178,7 +193,13 @@ def test_deployed_nodes_are_discovered_once_and_replaced_on_the_candidate(tmp_pa
     (tmp_path / "compose.yaml").touch()
     nodes = {"find": {"service": "node"}, "versions": {"new": {"image": "node:2"}}}
     loaded = read(tmp_path, survey=survey, driver="docker", deploy={"compose": "compose.yaml"}, nodes=nodes)
-    assert set(loaded.gate.left_out) == {"power-loss", "membership", "epoch"}
+    assert set(loaded.gate.left_out) == {
+        "power-loss",
+        "disk-stall",
+        "restart-isolated",
+        "membership",
+        "epoch",
+    }
     upgrade, restart = loaded.scenarios["replace-containers"].timeline
     assert (upgrade.fault.to, restart.fault.replace, len(calls)) == ("new", True, 1)
     assert json.loads(loaded.gate.series[0].previous_sets["timeline"])[0]["restart"]["replace"]

@@ -5,6 +5,7 @@ import pytest
 
 from runner.judge.claims.optional_faults import required_proofs
 from runner.judge.judge import judge
+from runner.scenario import load
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 
@@ -41,3 +42,27 @@ def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
     }
     searched = SimpleNamespace(resolved={"resolved": {"optional": [kind]}}, timeline=())
     assert (kind in required_proofs(searched, proofs)) == is_required
+
+
+@pytest.mark.parametrize(
+    ("optional", "syncs", "outcome", "is_listed"),
+    [(True, False, "held", True), (True, True, "held", False), (False, False, "inconclusive", False)],
+)
+def test_an_optional_stall_without_a_sync_call_is_listed_as_not_checked(optional, syncs, outcome, is_listed):
+    journal = Journal(World(names(3), lambda t, node: chain(t)), until=50)
+    journal.split(10.0, 14.0, [["n1"], ["n2", "n3"]])
+    journal.step("stall", "fsync", 15, 20, targets=["n1"], claims=("fsync",))
+    journal.model(15, {"syscalls": {"n1": [{"do": "stall"}]}}).model(20, {})
+    if syncs:
+        journal.add("storage", 16, node="n1", what="fsync", verified=True, why="stalled")
+    journal.add("storage", 20.01, node="n1", what="fsync_end", verified=True, why="removed")
+    step = {
+        "at": "1s",
+        "for": "5s",
+        "fsync": {"of": "n1", "stall": True, "optional": optional},
+        "name": "stall",
+    }
+    network = {"driver": "local", "nodes": {"count": 3, "run": ["node"]}}
+    document = {"seatrial": 1, "network": network, "timeline": [step], "expect": [{"always": "up"}]}
+    result = judge(load(document).scenario, journal.events())
+    assert (result.verdict, "fsync" in {one.check for one in result.not_checked}) == (outcome, is_listed)

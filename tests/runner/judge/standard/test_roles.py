@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from runner.judge.judge import judge
+from runner.judge.live.live_judge import LiveJudge
 from runner.networks.drivers import nodes_of
 from runner.plan import planner
 from runner.scenario import load
@@ -147,6 +148,16 @@ def test_a_small_validator_is_neither_blamed_nor_credited_for_a_rare_turn(turn_a
     verdict = verdict_of(facts, powers=(15, 15, 15, 1, 0))
     assert verdict.verdict == "held"
     assert "proposes" in dict(omitted(verdict))
+
+
+@pytest.mark.parametrize(("defect", "state"), [("", "held"), ("follower", "open")])
+def test_a_brief_run_waits_for_a_validator_that_has_yet_to_propose(defect, state):
+    script, now = Script(defect=defect, **BASE), HEAL + 9
+    live = LiveJudge(scenario := scenario_of(script), derives=True)
+    for event in events_of(scenario, journal_of(script)):
+        if event["t"] <= now:
+            live.feed(event)
+    assert [one.state for one in live.pending(now) if one.phase == "after"] == [state]
 
 
 def test_a_permanent_kill_does_not_excuse_another_validator():
