@@ -38,6 +38,7 @@ _BY_FILE = {
     "geth/load.yaml": "networks/test_geth.py::test_accepted_transactions_are_included_once_unless_the_chain",
     "known-bugs/avalanche-power-loss.yaml": "networks/test_avalanche.py::test_recorded_losses",
     "known-bugs/edge-stuck-nonce.yaml": "networks/test_edge.py::test_recorded_defects*[stuck",
+    "known-bugs/neo-go-blackout.yaml": "recorded/test_recorded.py::*neo-go-blackout",  # CI has no NeoGo
     "litecoin/f.yaml": "networks/test_litecoin.py::test_disk_loss_scenario_holds_and_changes_the_preset",
     "litecoin/halves.yaml": "networks/test_litecoin.py::test_partition_scenario_holds",
     "nats/load.yaml": "networks/test_nats.py::test_run_is_violated_exactly_when_the_stream_replicas_diverge",

@@ -40,7 +40,7 @@ misconfigured:
     folder: cometbft
     network: network.yaml
     mistakes:
-      in-memory: {option: --db_backend=memdb, symptom: '(never_back|nothing_lost|no_crash): '}
+      in-memory: {option: --db_backend=memdb, symptom: '(never_back|nothing_lost|no_crash): |it is at 0, and had reached'}
       double-sign-check: {option: --consensus.double_sign_check_height=10, symptom: 'no_crash: ', log: found signature from the same key}
       slow-proposal: {env: {CMT_CONSENSUS_TIMEOUT_PROPOSE: 5m}, symptom: '(available|progress): '}
   redis:
