@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from math import inf
+
 from runner.judge.excuses.other_faults import OtherFaults
 from runner.judge.findings.spans import Spans
 from runner.judge.windows.evaluator import Evaluation
@@ -29,6 +31,8 @@ class LiveRecovery:
         self.deadline = times.limit + late_s
         self.fault_began_at = begun
         self.last = NOTHING_SEEN
+        self.recovered_at = inf
+        """The first of the latest samples after which ``has_recovered`` was true."""
         self._hold_s = times.hold_s
         self._watched_until = self.closes + late_s
         self._signal = LeakSignal(0.5, self._hold_s - SLACK_S)
@@ -55,6 +59,7 @@ class LiveRecovery:
             "", self.opens, self.deadline, self.closes, hold_s, self.fault_began_at, spans, sample_s=sample_s
         )
         self._evaluation = self._signal.evaluation(frame.among(others), Spans(spans))
+        self.recovered_at = min(self.recovered_at, t) if self.has_recovered else inf
 
     @property
     def has_recovered(self) -> bool:

@@ -90,7 +90,7 @@ class Recoveries:
         has_recovered = recovery.state.has_lasted if is_closed else self._has_outlasted_hold(recovery)
         # The verdict ignores a sample just before the next fault, and only frequent samples can spare it.
         if self._run.history.memory.sample_s > 2 * EDGE_S and not is_closed:
-            has_recovered &= now > recovery.state.last_met + EDGE_S
+            has_recovered &= now > recovery.recovered_at + EDGE_S
         unmet = "" if recovery.last.answer is Answer.HELD else recovery.last.reason
         if has_recovered and self.awaited:
             return RecoveryStatus(False, True, unmet=self.awaited)
