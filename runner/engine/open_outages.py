@@ -15,10 +15,12 @@ MARGIN_S = 1.5
 """The time, beyond one sample, that the fault keeps ahead of an open outage. It covers a late sample."""
 MAX_LIMITS = 2
 """The longest extension, in failover limits. It bounds a series of outages that each end in time."""
+AFTER_START = 0.5
+"""The time, in failover limits, for which a restarted target must meet the fault."""
 
 
 def with_extended_faults(plan: Plan, watch: LiveJudge, now_s: float) -> Plan:
-    """Postpone the heals that would cut an outage short, unless another step is due by then."""
+    """Postpone the heals that would cut an outage or a start-up short, unless another step is due by then."""
     sample_s, units = watch.history.memory.sample_s, plan.scenario.network.units
     active = [one for one in plan.index.within(now_s, now_s) if one.start_s <= now_s]
     ahead_s = MARGIN_S + sample_s
@@ -31,7 +33,8 @@ def with_extended_faults(plan: Plan, watch: LiveJudge, now_s: float) -> Plan:
         # A pause that is still usual may be the start of an outage, so the last sample must show recent work.
         is_last_chance = end_s - now_s < sample_s + 2 * INTERACTIVE_LEAD_S
         worked_by_s = due_s - ahead_s if is_last_chance else -inf
-        if watch.has_open_outage({one.step for one in active}, worked_by_s=worked_by_s):
+        is_unmet = end_s < _started_s(fault, watch) + AFTER_START * units["failover"]
+        if is_unmet or watch.has_open_outage({one.step for one in active}, worked_by_s=worked_by_s):
             with suppress(PlanError):
                 extended = planner.extend(plan, fault.name, until_s, now_s)
                 if not any(
@@ -39,6 +42,14 @@ def with_extended_faults(plan: Plan, watch: LiveJudge, now_s: float) -> Plan:
                 ):
                     plan = extended
     return plan
+
+
+def _started_s(fault: PlannedOccurrence, watch: LiveJudge) -> float:
+    """Return the latest end of a target's start-up under the fault, on the timeline."""
+    zero, states = watch.history.zero or 0.0, watch.history.memory.states
+    starts = (one for node in fault.chosen.targets for one in states.starts(node))
+    ends = (max(one.end, one.unready_until) for one in starts if one.commanded > zero + fault.start_s)
+    return max(ends, default=-inf) - zero
 
 
 def _due_s(plan: Plan, fault: PlannedOccurrence) -> float | None:

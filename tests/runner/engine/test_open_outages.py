@@ -43,3 +43,27 @@ def test_an_open_outage_is_decided_or_reported(
     assert heal - start == pytest.approx(lasted_s, abs=1.5)
     results = [one.verdict for one in verdict.expectations if one.name == "quorum available"]
     assert results + [one.cause for one in verdict.not_checked if one.check == "available"] == [availability]
+
+
+@pytest.mark.parametrize(("responds_s", "lasted_s"), [(8, PLANNED_S), (14, 14 + LIMIT_S / 2)])
+def test_a_node_that_restarts_under_a_fault_meets_it_once_it_is_up(
+    monkeypatch, tmp_path, responds_s, lasted_s
+):
+    timeline = [
+        {"for": "1.5 failovers", "isolate": "n4", "name": "alone"},
+        {"at": "alone + 7s", "restart": "n4"},
+    ]
+    with simulated_run(
+        monkeypatch, tmp_path, seatrial=2, recovery="30s", timeline=timeline, waive=WAIVER
+    ) as run:
+
+        def schedule():
+            (start,) = run.when("model")
+            run.clock.at(start + 7.1, lambda: setattr(run.hosts, "silent", frozenset(["n4"])))
+            run.clock.at(start + 7.1, lambda: run.hosts.emit("started", node="n4", pid=9, why="restart"))
+            run.clock.at(start + responds_s, lambda: setattr(run.hosts, "silent", frozenset()))
+
+        run.clock.at(10.0, schedule)
+        run.end()
+        (span,) = run.live.scheduler.plan.occurrences[0].spans
+    assert span.end_s - span.start_s == pytest.approx(lasted_s, abs=2)
