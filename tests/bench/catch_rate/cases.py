@@ -42,7 +42,7 @@ def _healthy(set_name, name, folder, source) -> Case:
     if isinstance(network, str):
         file = (SCENARIOS / folder / network).resolve()
         folder, network = file.parent.name, _read(file)
-    network = network | {key: source[key] for key in ("workload", "recovery") if key in source}
+    network = network | ({"workload": source["workload"]} if "workload" in source else {})
     return Case(set_name, f"{name}-healthy", folder, network, source.get("parameters", {}))
 
 

@@ -1,6 +1,6 @@
 # 'symptom' is searched in "TRIAL: CHECK: REASON" of each violated check, and 'log' in that trial's node logs.
 
-# Each takes the network, parameters and workload of its file in scenarios/known-bugs, but not its faults.
+# Each takes the network, parameters and workload of its file in scenarios/known-bugs, but not its faults or their deadline.
 # 'fixed' is a release without any listed defect. 'idle' adds the waiver that the gate asks for if nothing writes.
 real:
   cometbft-blocksync: {symptom: '(available|progress): .*finalized did not', fixed: 0.38.26}
