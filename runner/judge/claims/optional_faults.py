@@ -34,7 +34,7 @@ def untriggered(scenario: Scenario, proofs: Mapping[str, Proof]) -> Iterator[Not
     steps = _optional_steps(scenario)
     for name, proof in proofs.items():
         if proof.occurrence.step in steps and proof.effective is None:
-            yield NotChecked("fsync", f"a target of '{name}' made no sync call, or bypassed it", "left_out")
+            yield NotChecked("fsync", f"'{name}' is unverified: {proof.reason}", "left_out")
 
 
 def _optional_steps(scenario: Scenario) -> set[str]:

@@ -56,7 +56,8 @@ def _main(draft: Draft) -> None:
     if _leader_fact(draft) == "leader":
         _leader(draft)
     elif len({node.stake for node in draft.voters}) > 1:
-        draft.step(*_ON_NODES)[1].update(of=max(draft.voters, key=lambda one: one.stake).name, pick="any 1")
+        draft.main_step, fault = draft.step(*_ON_NODES)
+        fault.update(of=max(draft.voters, key=lambda one: one.stake).name, pick="any 1")
 
 
 def _groups(draft: Draft) -> None:

@@ -54,6 +54,8 @@ class Draft:
     sets: dict[str, Any] = field(default_factory=dict)
     """Further overrides, by path."""
     is_mixed: bool = False
+    main_step: RawStep | None = None
+    """The step whose target the gate has chosen for its stake, whichever version it runs."""
     caveats: list[str] = field(default_factory=list)
 
     @property

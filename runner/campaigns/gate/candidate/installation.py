@@ -153,10 +153,24 @@ def _repeats_at_candidate(draft: Draft) -> Iterator[RawStep]:
     targets = {"of": draft.candidate.upgraded or [*draft.candidate.versions], "pick": "any 1"}
     for number, step in enumerate(draft.steps, 1):
         for kind in step.keys() - STEP_KEYS - {"request"}:
-            if isinstance(fault := step[kind], dict) and "pick" in fault and "of" not in fault:
+            is_picked = isinstance(fault := step[kind], dict) and "pick" in fault
+            if is_picked and ("of" not in fault or step is draft.main_step):
                 fields = {key: value for key, value in fault.items() if key not in ("by", "where", "but")}
                 name = f"{step.get('name', f'{kind}-{number}')}-candidate"
                 yield {kind: fields | targets, "name": name} | ({"for": step["for"]} if "for" in step else {})
+                yield from _follow_ups(draft.steps[number:], step.get("name", name), name)
+
+
+def _follow_ups(steps: Sequence[RawStep], original: str, repeat: str) -> Iterator[RawStep]:
+    """Repeat the steps that take their targets from the ``original`` step."""
+    for step in steps:
+        for kind in step.keys() - STEP_KEYS:
+            fault = step[kind] if isinstance(step[kind], dict) else {"of": step[kind]}
+            if fault.get("of") == original:
+                copy = {**step, kind: {**fault, "of": repeat}, "name": f"{step.get('name', kind)}-candidate"}
+                if original in (words := str(copy.pop("at", "")).split()):
+                    copy["at"] = " ".join(repeat if word == original else word for word in words)
+                yield copy
 
 
 def _widen_waivers(draft: Draft, written: Collection[str]) -> None:

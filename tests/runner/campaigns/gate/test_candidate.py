@@ -176,6 +176,23 @@ def test_the_validator_with_the_most_stake_stands_in_for_a_leader(tmp_path, name
     assert read(tmp_path, file, observe="etcd").scenarios[name].timeline[1].fault.where
 
 
+@pytest.mark.parametrize("name", ["disk-stall", "restart-isolated"])
+@pytest.mark.parametrize("stake", [1, [1, 1, 10, 1]])
+def test_the_steps_that_follow_up_on_a_fault_are_repeated_with_it(tmp_path, name, stake):
+    voters = {"group": "voters", "count": 4, "run": ["old", "$data"], "stake": stake}
+    replica = NODES | {"group": "replicas", "names": "r", "count": 1, "stake": 0}
+    scenario = read(tmp_path, only(tmp_path, name), nodes=[voters, replica]).scenarios[name]
+    _, *faults = occurrences(scenario, 1)
+    assert [one.chosen.targets for one in faults[2:]] == [("r1",)] * 2
+    assert faults[3].start_s - faults[2].start_s == pytest.approx(faults[1].start_s - faults[0].start_s)
+
+
+def test_the_stall_before_a_power_loss_outlasts_the_longest_pause_between_blocks(tmp_path):
+    (scenario,) = read(tmp_path, only(tmp_path, "power-loss")).scenarios.values()
+    *_, stall, outage = occurrences(scenario, 1)
+    assert stall.start_s + scenario.network.units["deadline"] / 6 < outage.start_s < stall.end_s
+
+
 def test_the_built_in_network_loses_power_although_its_disks_cannot_stall(tmp_path):
     nodes = {"count": 4, "use": "devnet"}
     loaded = read(tmp_path, only(tmp_path, "disk-stall", "power-loss"), nodes=nodes, observe=None)
