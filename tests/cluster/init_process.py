@@ -55,10 +55,8 @@ def _make_network() -> None:
     _ip("-n switch link add hub type bridge")
     _ip(f"-n switch addr add {layout.CONTROL}/24 dev hub")
     _ip("-n switch link set hub up")
-    # The kernel removes the previous cluster's link some time after that cluster has ended.
-    deadline = time.monotonic() + 60
-    while os.path.exists(f"/sys/class/net/{layout.LINK}") and time.monotonic() < deadline:
-        time.sleep(0.1)
+    # The previous cluster's closing sockets can keep its namespace, and so its link, for minutes.
+    subprocess.run(["ip", "link", "delete", layout.LINK], capture_output=True, check=False)
     _ip(f"link add {layout.LINK} type veth peer name outside netns switch")
     _ip(f"addr add {layout.HERE}/24 dev {layout.LINK}")
     _ip(f"link set {layout.LINK} up")
