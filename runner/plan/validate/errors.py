@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from faults.conditions.rejections import Rejection
 from faults.conditions.versions import Version
 from faults.fault import Hit
-from faults.fsync import Fsync
 from faults.traffic_shaping import Shape
 from runner.networks.drivers import is_disposable, unable
 from runner.plan import times
@@ -195,8 +194,7 @@ def _unsupported_interception(plan: Plan) -> Iterator[PlanProblem]:
     }
     for occurrence in plan.occurrences:
         needs_fsync = occurrence.fault.claims() & {"crash_point", "fsync"}
-        is_optional = isinstance(occurrence.fault, Fsync) and occurrence.fault.optional
-        if needs_fsync and not is_optional and devnet.intersection(occurrence.chosen.targets):
+        if needs_fsync and devnet.intersection(occurrence.chosen.targets):
             text = (
                 f"the devnet never calls fsync, so '{occurrence.kind}' cannot affect it: use "
                 "'restart' instead"

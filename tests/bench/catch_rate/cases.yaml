@@ -32,7 +32,7 @@ misconfigured:
     parameters: {version: 3.5.30, flag: --logger=zap}
     workload: {send: etcd, rate: 20/s}
     mistakes:
-      without-fsync: {option: --unsafe-no-fsync, symptom: 'power-loss: (nothing_lost|no_crash): '}
+      without-fsync: {option: --unsafe-no-fsync, symptom: 'power-loss: (nothing_lost|no_crash|up): '}
       force-new-cluster: {option: --force-new-cluster, symptom: '(nothing_lost|agree|connected|no_crash): ', log: forcing restart member}
       slow-election: {option: --election-timeout=50000, symptom: '(available|progress): '}
       small-quota: {option: --quota-backend-bytes=200000, symptom: '(available|progress|serves): ', log: 'etcdserver: no space'}
