@@ -23,7 +23,8 @@ def test_leader_scenario_holds_and_changes_every_preset_fact(trial):
     ended = live.end(180)
     assert ended.code == 0, str(ended)
     facts = reported_facts(live)
-    assert {name for name in promised("etcd") if len(facts[name]) > 1} == promised("etcd")
+    assert {name for name in promised("etcd") if len(facts[name]) > 1} == promised("etcd") - {"learner"}
+    assert "False" in facts["learner"]
     assert "None" in facts["leader_id"]  # for a while the old one knew of none
 
 

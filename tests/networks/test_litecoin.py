@@ -12,15 +12,16 @@ pytestmark = [
     pytest.mark.system,
     pytest.mark.lab,
     pytest.mark.thirdparty,
-    pytest.mark.timeout(240),
+    pytest.mark.timeout(480),
     needs("litecoind"),
 ]
+RUN_S = 420  # the steady state of random blocks lasts up to three minutes
 SCENARIOS = ROOT / "scenarios" / "litecoin"
 
 
 def test_disk_loss_scenario_holds_and_changes_the_preset_facts(trial):
     live = trial(SCENARIOS / "f.yaml", "--json")
-    ended = live.end(180)
+    ended = live.end(RUN_S)
     assert ended.code == 0, str(ended)
     facts = reported_facts(live)
     # Other branches need two sides that mine for themselves, and a short chain is loaded in no time.
@@ -30,7 +31,7 @@ def test_disk_loss_scenario_holds_and_changes_the_preset_facts(trial):
 
 def test_partition_scenario_holds_and_nodes_report_a_changing_number_of_forks(trial):
     live = trial(SCENARIOS / "halves.yaml", "--json")
-    ended = live.end(180)
+    ended = live.end(RUN_S)
     assert ended.code == 0, str(ended)
     assert len(reported_facts(live)["forks"]) > 1
 
@@ -48,14 +49,14 @@ expect:
   - {after: lone, within: 30s, that: [synced, {agree: head}]}
 """)
     live = trial(here / "lone.yaml", "--json")
-    ended = live.end(150)
+    ended = live.end(RUN_S)
     assert ended.code == 0, str(ended)
     assert reported_facts(live)["synced"] == {"True", "False"}
 
 
 @pytest.mark.parametrize("name", ["f-plus-one", "clock", "load"])
 def test_shipped_scenario_holds(trial, name):
-    ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
+    ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(RUN_S)
     assert ended.code == 0, str(ended)
 
 
@@ -72,7 +73,7 @@ expect:
   - {always: fork_depth <= 1, name: shallow}
   - {always: {never_back: head}, name: kept}
 """)
-    ended = trial(here / "two.yaml", "--json").end(150)
+    ended = trial(here / "two.yaml", "--json").end(RUN_S)
     found = {name: verdict for name, (verdict, _) in verdicts(ended).items()}
     assert found == {
         "before faults": "held",

@@ -37,6 +37,7 @@ def test_the_grpc_preset_extracts_every_fact_from_recorded_responses(trial, scen
     ended = running.end(220)
     assert ended.verdict["expectations"][0]["verdict"] == "held", str(ended)
     facts = reported_facts(running)
+    assert facts.pop("verified") == facts["head"]  # its name in format 1
     assert facts.keys() == promised("spacemesh-grpc") == promised("spacemesh")
     assert any(head.startswith("[12, '59b0585760") for head in facts["head"])
     assert not any(head.startswith("[9,") for head in facts["head"])
