@@ -202,6 +202,10 @@ class Fault(Values):
         """Return the nodes that count towards the blast radius (``limits.hit``). Default: the targets."""
         return chosen.targets
 
+    def must_trigger(self) -> bool:
+        """Return whether a trial is inconclusive if the fault had no measured effect."""
+        return True
+
     def stops_gracefully(self) -> bool:
         """Return whether the targets decide how long they take to stop, and so when the step ends."""
         return False

@@ -74,3 +74,7 @@ class Fsync(Fault, Targets, kind="fsync"):
     def claims(self) -> frozenset[str]:
         """Require evidence that a call was affected."""
         return frozenset({"fsync"})
+
+    def must_trigger(self) -> bool:
+        """Return False if the fault is ``optional``."""
+        return not self.optional

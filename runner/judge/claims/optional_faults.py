@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from faults.fsync import Fsync
 from runner.judge.claims.fault_verification import Proof
 from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Scenario
@@ -34,8 +33,8 @@ def untriggered(scenario: Scenario, proofs: Mapping[str, Proof]) -> Iterator[Not
     steps = _optional_steps(scenario)
     for name, proof in proofs.items():
         if proof.occurrence.step in steps and proof.effective is None:
-            yield NotChecked("fsync", f"'{name}' is unverified: {proof.reason}", "left_out")
+            yield NotChecked(proof.occurrence.kind, f"'{name}' is unverified: {proof.reason}", "left_out")
 
 
 def _optional_steps(scenario: Scenario) -> set[str]:
-    return {step.name for step in scenario.timeline if isinstance(step.fault, Fsync) and step.fault.optional}
+    return {step.name for step in scenario.timeline if not step.fault.must_trigger()}
