@@ -194,7 +194,7 @@ def _unsupported_interception(plan: Plan) -> Iterator[PlanProblem]:
     }
     for occurrence in plan.occurrences:
         needs_fsync = occurrence.fault.claims() & {"crash_point", "fsync"}
-        if needs_fsync and devnet.intersection(occurrence.chosen.targets):
+        if needs_fsync and occurrence.fault.must_trigger() and devnet.intersection(occurrence.chosen.targets):
             text = (
                 f"the devnet never calls fsync, so '{occurrence.kind}' cannot affect it: use "
                 "'restart' instead"

@@ -282,9 +282,9 @@ def _check_node_supports(node: Node, name: str, raw: Mapping[str, Any]) -> None:
         if not is_valid:
             raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
     else:
-        # The node must request interception and have a data folder. A fork server (``spawner``) rules it out.
-        is_intercepted = is_local and node.spec.intercept and node.spec.data and not node.spec.spawner
-        if not is_intercepted:
+        # The built-in network's fork server installs no filter, but its nodes never sync.
+        can_apply = not node.spec.spawner or raw.get("do") in _EFFECTS
+        if not (is_local and node.spec.intercept and node.spec.data and can_apply):
             raise ValueError(f"{name} was not started with system call interception")
 
 

@@ -100,20 +100,10 @@ def _disk(draft: Draft) -> None:
     names_data = re.search(r"\$\{?data\b", str(draft.raw_network))
     if not (is_known or (names_data and driver_keys(draft.network.driver).starts_nodes)):
         raise Unsupported("no node is given a data folder, such as $data")
-    if any(group.use == "devnet" for group in draft.network.groups):
-        _drop_stalls(draft)
+    if "fsync" in draft.steps[0] and all(group.use == "devnet" for group in draft.groups):
+        raise Unsupported("the built-in network never calls fsync")
     if any("power_loss" in step for step in draft.steps):
         _prepare_power_loss(draft)
-
-
-def _drop_stalls(draft: Draft) -> None:
-    if "fsync" in draft.steps[0]:
-        raise Unsupported("the built-in network never calls fsync")
-    stalls = {step.get("name") for step in draft.steps if "fsync" in step}
-    draft.steps = [step for step in draft.steps if "fsync" not in step]
-    for step in draft.steps:
-        if stalls.intersection(str(step.get("at")).split()):
-            del step["at"]
 
 
 def _prepare_power_loss(draft: Draft) -> None:

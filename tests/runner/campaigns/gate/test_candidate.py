@@ -197,7 +197,7 @@ def test_the_built_in_network_loses_power_although_its_disks_cannot_stall(tmp_pa
     nodes = {"count": 4, "use": "devnet"}
     loaded = read(tmp_path, only(tmp_path, "disk-stall", "power-loss"), nodes=nodes, observe=None)
     (scenario,) = loaded.scenarios.values()
-    assert [one.fault.kind for one in occurrences(scenario, 1)] == ["restart", "power_loss"]
+    assert [one.fault.kind for one in occurrences(scenario, 1)] == ["restart", "fsync", "power_loss"]
 
 
 def test_deployed_nodes_are_discovered_once_and_replaced_on_the_candidate(tmp_path):
