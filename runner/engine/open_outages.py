@@ -45,10 +45,14 @@ def with_extended_faults(plan: Plan, watch: LiveJudge, now_s: float) -> Plan:
 
 
 def _started_s(fault: PlannedOccurrence, watch: LiveJudge) -> float:
-    """Return the latest end of a target's start-up under the fault, on the timeline."""
-    zero, states = watch.history.zero or 0.0, watch.history.memory.states
-    starts = (one for node in fault.chosen.targets for one in states.starts(node))
-    ends = (max(one.end, one.unready_until) for one in starts if one.commanded > zero + fault.start_s)
+    """Return when the targets that restarted under the fault were up and responding, on the timeline."""
+    zero, memory = watch.history.zero or 0.0, watch.history.memory
+    ends = (
+        memory.visibility.first_current(node, "", max(one.end, one.unready_until))
+        for node in fault.chosen.targets
+        for one in memory.states.starts(node)
+        if one.commanded > zero + fault.start_s
+    )
     return max(ends, default=-inf) - zero
 
 

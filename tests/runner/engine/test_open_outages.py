@@ -45,7 +45,10 @@ def test_an_open_outage_is_decided_or_reported(
     assert results + [one.cause for one in verdict.not_checked if one.check == "available"] == [availability]
 
 
-@pytest.mark.parametrize(("responds_s", "lasted_s"), [(8, PLANNED_S), (14, 14 + LIMIT_S / 2)])
+@pytest.mark.parametrize(
+    ("responds_s", "lasted_s"),
+    [(8, PLANNED_S), (14, 14 + LIMIT_S / 2), (25, 25 + LIMIT_S / 2), (60, PLANNED_S + 30 + 2)],
+)
 def test_a_node_that_restarts_under_a_fault_meets_it_once_it_is_up(
     monkeypatch, tmp_path, responds_s, lasted_s
 ):
