@@ -186,6 +186,7 @@ def judge(
         applied,
         (window for window, _ in results),
         index,
+        proofs.keys() - required,
     )
     expectations = with_epoch_caveat(expectations, index, units.get("epoch"))
 
@@ -200,7 +201,7 @@ def judge(
     recorded = (*incidents(index, history), *excused_incidents(containers))
     dropped = () if index.zero is None else tuple(switched_off(scenario, index))
     lacking += (one for one in dropped if one.check == "serves")
-    lacking += untriggered(scenario, proofs)
+    lacking += untriggered(proofs, required)
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
         run=str(header.get("run", "")),

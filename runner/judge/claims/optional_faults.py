@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 
 from runner.judge.claims.fault_verification import Proof
 from runner.records.standard_checks import NotChecked
@@ -16,7 +16,7 @@ _REPORT_MISSES = ("link", "clock", "fsync")
 def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[str, Proof]:
     """Leave out the optional faults that were removed without a measured effect, unless none remains."""
     kinds = scenario.resolved.get(RESOLVED, {}).get(OPTIONAL, ())
-    steps = _optional_steps(scenario)
+    steps = {step.name for step in scenario.timeline if not step.fault.must_trigger()}
     required = {
         name: proof
         for name, proof in proofs.items()
@@ -28,13 +28,8 @@ def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[
     return required or proofs
 
 
-def untriggered(scenario: Scenario, proofs: Mapping[str, Proof]) -> Iterator[NotChecked]:
-    """Yield the steps with ``optional`` that may have tested nothing."""
-    steps = _optional_steps(scenario)
+def untriggered(proofs: Mapping[str, Proof], required: Container[str]) -> Iterator[NotChecked]:
+    """Yield the faults that ``required_proofs`` has left out, because they may have tested nothing."""
     for name, proof in proofs.items():
-        if proof.occurrence.step in steps and proof.effective is None:
+        if name not in required:
             yield NotChecked(proof.occurrence.kind, f"'{name}' is unverified: {proof.reason}", "left_out")
-
-
-def _optional_steps(scenario: Scenario) -> set[str]:
-    return {step.name for step in scenario.timeline if not step.fault.must_trigger()}

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import pairwise
+from math import inf
 
 from faults.node_references import IDENTITY_FACTS
 from runner.judge.findings.finding import Answer
@@ -26,7 +27,9 @@ from runner.scenario.standard.conditions import queries_by_group
 from runner.scenario.standard.voting_power import power_facts
 
 
-def of_passes(windows: Iterable[Window], index: JournalIndex) -> Iterator[tuple[str, NotChecked]]:
+def of_passes(
+    windows: Iterable[Window], index: JournalIndex, untriggered: Collection[str]
+) -> Iterator[tuple[str, NotChecked]]:
     """Yield each omission with its result's name. One that names the check itself replaces the pass."""
     by_check: dict[str, list[Window]] = {}
     for window in (one for one in windows if one.expectation.standard and one.phase == "always"):
@@ -36,12 +39,16 @@ def of_passes(windows: Iterable[Window], index: JournalIndex) -> Iterator[tuple[
         omissions = Counter(one for window in own for one in window.omissions)
         # A waiver splits the window, and a test in any part is enough.
         found = [one for one, count in omissions.items() if one.cause != "unexamined" or count == len(own)]
-        if check in _OF_SAMPLES:
-            found += filter(None, [_OF_SAMPLES[check](samples, index)])
+        if check == "available":
+            found += filter(None, [_of_availability(samples, index, untriggered)])
+        elif check == "proposes":
+            found += filter(None, [_of_proposals(samples)])
         yield from ((STANDARD[check].result, one) for one in found)
 
 
-def _of_availability(samples: Sequence[SampleResult], index: JournalIndex) -> NotChecked | None:
+def _of_availability(
+    samples: Sequence[SampleResult], index: JournalIndex, untriggered: Collection[str]
+) -> NotChecked | None:
     passes = [one.finding for one in samples if one.answer is Answer.HELD]
     if excused := [one for one in passes if one.outages]:
         return NotChecked("available", max(excused, key=lambda one: one.outages.total).reason, "impaired")
@@ -66,12 +73,21 @@ def _of_availability(samples: Sequence[SampleResult], index: JournalIndex) -> No
             "give that step 'for: 1.5 failovers'"
         )
         return NotChecked("available", reason, "open_outage")
-    if any(one.confirmed for one in passes):
+    # The agents apply and remove a fault slightly later than planned.
+    undisturbed = _times(untriggered, index).grow(RESOLUTION_S, RESOLUTION_S)
+    undisturbed -= _times(index.occurrences.keys() - untriggered, index)
+    if any(one.confirmed and one.confirmed not in undisturbed for one in passes):
         return None
     return NotChecked("available", "no fault left a quorum for long enough", "unexamined")
 
 
-def _of_proposals(samples: Sequence[SampleResult], index: JournalIndex) -> NotChecked | None:
+def _times(faults: Iterable[str], index: JournalIndex) -> Spans:
+    return Spans(
+        (one.start, one.end or inf) for name in faults for one in index.occurrences[name].disturbances
+    )
+
+
+def _of_proposals(samples: Sequence[SampleResult]) -> NotChecked | None:
     last = next(
         (one.finding for one in reversed(samples) if one.finding.confirmed or one.finding.distance), None
     )
@@ -80,9 +96,6 @@ def _of_proposals(samples: Sequence[SampleResult], index: JournalIndex) -> NotCh
     return NotChecked(
         "proposes", last.reason if last else "no proposer owed a block after a fault", "unexamined"
     )
-
-
-_OF_SAMPLES = {"available": _of_availability, "proposes": _of_proposals}
 
 
 def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChecked]:

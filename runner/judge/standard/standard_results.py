@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from runner.judge.claims.fault_verification import Proof
@@ -29,6 +29,7 @@ def merged(
     checks: StandardChecks,
     windows: Iterable[Window],
     index: JournalIndex,
+    untriggered: Collection[str] = (),
 ) -> tuple[tuple[ExpectationVerdict, ...], list[NotChecked]]:
     """Keep the worst result of each standard check, unless that shows that the check did not apply."""
     results = tuple(results)
@@ -40,7 +41,7 @@ def merged(
         if name in worst and worst[name].verdict == "unknown"
     }
     held = {name for name, one in worst.items() if one.verdict == "held"}
-    omitted = [(name, one) for name, one in omissions.of_passes(windows, index) if name in held]
+    omitted = [(name, one) for name, one in omissions.of_passes(windows, index, untriggered) if name in held]
     lacking |= {name: one for name, one in omitted if one.check in STANDARD}
     kept = (
         one for one in results if not one.standard or (one is worst[one.name] and one.name not in lacking)

@@ -51,7 +51,7 @@ def on_candidate(
     _require_support(draft, series.name)
     if draft.is_single_node:
         draft.steps = [step for step in draft.steps if _ON_LINKS.isdisjoint(step)]
-        if not draft.steps or _ON_LINKS.intersection(steps[0]):
+        if _ON_LINKS.intersection(steps[0]):
             raise Unsupported(SINGLE_NODE)
     for step in draft.steps:
         _require_enough_nodes(draft, step)

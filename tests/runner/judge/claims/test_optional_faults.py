@@ -25,6 +25,7 @@ def verdict(*, optional=("crash_point",), recovers=True, is_removed=True, is_alo
 def test_an_optional_fault_that_never_triggers_leaves_the_result_to_the_others(recovers, outcome):
     result = verdict(recovers=recovers)
     assert (result.verdict, result.faults[-1].effective) == (outcome, None)
+    assert [one.check for one in result.not_checked] == ["crash_point"]
 
 
 @pytest.mark.parametrize("change", [{"optional": ()}, {"is_removed": False}, {"is_alone": True}])
@@ -44,13 +45,7 @@ def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
     assert (kind in required_proofs(searched, proofs)) == is_required
 
 
-@pytest.mark.parametrize(
-    ("optional", "syncs", "outcome", "is_listed"),
-    [(True, False, "held", True), (True, True, "held", False), (False, False, "inconclusive", False)],
-)
-def test_an_optional_stall_without_a_sync_call_is_listed_as_not_checked(optional, syncs, outcome, is_listed):
-    journal = Journal(World(names(3), lambda t, node: chain(t)), until=50)
-    journal.split(10.0, 14.0, [["n1"], ["n2", "n3"]])
+def with_stall(journal, *, syncs, optional=True, **document):
     journal.step("stall", "fsync", 15, 20, targets=["n1"], claims=("fsync",))
     journal.model(15, {"syscalls": {"n1": [{"do": "stall"}]}}).model(20, {})
     if syncs:
@@ -62,7 +57,31 @@ def test_an_optional_stall_without_a_sync_call_is_listed_as_not_checked(optional
         "fsync": {"of": "n1", "stall": True, "optional": optional},
         "name": "stall",
     }
-    network = {"driver": "local", "nodes": {"count": 3, "run": ["node"]}}
-    document = {"seatrial": 1, "network": network, "timeline": [step], "expect": [{"always": "up"}]}
-    result = judge(load(document).scenario, journal.events())
+    network = {
+        "driver": "local",
+        "quorum": "2/3",
+        "nodes": {"count": len(journal.world.nodes), "run": ["node"]},
+        "observe": {"http": "/", "ports": {"api": 80}, "facts": {"height": "height"}},
+    }
+    return judge(load({"network": network, "timeline": [step], **document}).scenario, journal.events())
+
+
+@pytest.mark.parametrize(
+    ("optional", "syncs", "outcome", "is_listed"),
+    [(True, False, "held", True), (True, True, "held", False), (False, False, "inconclusive", False)],
+)
+def test_an_optional_stall_without_a_sync_call_is_listed_as_not_checked(optional, syncs, outcome, is_listed):
+    journal = Journal(World(names(3), lambda t, node: chain(t)), until=50)
+    journal.split(10.0, 14.0, [["n1"], ["n2", "n3"]])
+    result = with_stall(journal, syncs=syncs, optional=optional, seatrial=1, expect=[{"always": "up"}])
     assert (result.verdict, "fsync" in {one.check for one in result.not_checked}) == (outcome, is_listed)
+
+
+@pytest.mark.parametrize("syncs", [True, False])
+def test_only_a_stall_that_triggered_shows_an_available_quorum(syncs):
+    journal = Journal(World(names(4), lambda t, node: chain(t)), until=50)
+    journal.split(30.0, 34.0, [["n1", "n2"], ["n3", "n4"]])
+    result = with_stall(journal, syncs=syncs, seatrial=2)
+    claims = [one.verdict for one in result.expectations if one.name == "quorum available"]
+    claims += [one.cause for one in result.not_checked if one.check == "available"]
+    assert claims == ["held" if syncs else "unexamined"]
