@@ -37,3 +37,23 @@ def test_verified_needs_the_metrics_in_format_2(api, condition):
 @pytest.mark.parametrize(("observe", "gaps"), [("spacemesh", 1), ("[spacemesh, spacemesh-metrics]", 0)])
 def test_format_1_keeps_verified_and_says_if_that_checks_no_verification(observe, gaps):
     assert len(list(verification(load(scenario(observe, "{agree: verified}", 1)).scenario))) == gaps
+
+
+@pytest.mark.parametrize("condition", ["{progress: verified}", "verified > 3", "{up: {where: verified > 3}}"])
+def test_format_1_takes_no_layer_number_from_the_alias(condition):
+    (problem,) = load(scenario("spacemesh", condition, 1)).problems
+    assert "spacemesh-metrics" in str(problem)
+    assert not load(scenario("[spacemesh, spacemesh-metrics]", condition, 1)).problems
+
+
+@pytest.mark.parametrize("order", [1, -1])
+def test_one_group_with_the_metrics_is_enough(order):
+    observers = [("plain", "spacemesh"), ("full", ["spacemesh", "spacemesh-metrics"])][::order]
+    groups = [
+        {"group": name, "names": name, "count": 1, "run": ["x"], "observe": observe}
+        for name, observe in observers
+    ]
+    expect = [{"always": {"progress": {"fact": "verified", "of": "full"}}}]
+    assert not load(
+        {"seatrial": 1, "network": {"driver": "local", "nodes": groups}, "expect": expect}
+    ).problems

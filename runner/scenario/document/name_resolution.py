@@ -348,7 +348,9 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
     types = {**builtin_types(context.facts), **context.fact_types}
     if isinstance(value, Duration):
         _check_duration(Mention("duration", value, mention.loc), names, context)
-    if context.facts is not None and fact not in context.facts and fact not in types:
+    if context.facts is not None and (
+        (fact not in context.facts and fact not in types) or context.is_alias.get(fact)
+    ):
         if fact in names.units and not isinstance(mention.value, Bound):
             return  # the name refers to a protocol time unit
         known_facts = sorted({*context.facts, *builtin_types(context.facts)})

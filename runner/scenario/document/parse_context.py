@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 MentionKind = Literal["target", "step", "moment", "duration", "interval", "fact", "graph"]
 _NAME_FIELDS = ("of", "but")
 _FACT_FIELDS = ("fact", "per")
+_ON_HASHES = ("agree", "no_conflict", "never_back", "prefix_intact")
 
 
 @dataclass(frozen=True)
@@ -66,6 +67,8 @@ class Context:
     """The names of the reported graphs."""
     withdrawn_facts: dict[str, str] = field(default_factory=dict, kw_only=True)
     """A fact that a preset in use had in an earlier release → what to use instead."""
+    is_alias: dict[str, bool] = field(default_factory=dict, kw_only=True)
+    """A withdrawn fact → whether it only stands for another, so that only its hashes mean something."""
     folder: Path = Path()
     """The base of relative paths."""
     hosts: Mapping[str, Sequence[str]] | None = None
@@ -144,7 +147,8 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
         if isinstance(model, Targets) and name in _NAME_FIELDS and value is not None:
             _collect_targets(value, raw_value, field_loc, context)
         elif name in _FACT_FIELDS and isinstance(value, str) and isinstance(model, Predicate):
-            context.mention("fact", value, field_loc)
+            if not (context.is_alias.get(value) and model.name in _ON_HASHES):
+                context.mention("fact", value, field_loc)
         elif name == "graph" and isinstance(value, str) and _reads_graph(model, value):
             context.mention("graph", value, field_loc)
         elif name == "by" and isinstance(model, Targets) and (criterion := graph_criterion(value)):

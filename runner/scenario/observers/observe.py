@@ -96,6 +96,9 @@ def read_observe(
             earlier += queries or ()
     if context.format == 1 and lacks_verification(all_queries):
         all_queries = tuple(map(_with_verified_head, all_queries))
+        context.is_alias.setdefault("verified", not context.plugins.is_resolved)
+    elif "verified" in facts_of(all_queries):
+        context.is_alias["verified"] = False
     context.graphs |= graphs_of(all_queries)
     if all_are_valid and all_queries and all_queries[0].is_derived:
         text = (
