@@ -213,7 +213,6 @@ def test_gate_passes_if_containers_succeed_on_retry(project: Project, cluster: C
     )
 
 
-@pytest.mark.core("upgrade-validator")
 @pytest.mark.parametrize(
     ("phase", "name"),
     list(product(["deployment", "fault", "upgrade"], CONTAINERS)),

@@ -17,6 +17,7 @@ from runner.observers.facts import read
 from runner.plan import planner
 from runner.scenario import load
 from runner.scenario.observers.observe import preset
+from tests.ci.marks import full_except
 from tests.system.conftest import ROOT
 
 EXAMPLE = ROOT / "scenarios" / "ethereum"
@@ -77,7 +78,7 @@ def judge_recording(name, scenario, folder, capsys, recordings="ethereum_runs.ta
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("name", RECORDED)
+@pytest.mark.parametrize("name", full_except(RECORDED, "third-offline"))
 def test_a_recorded_run_holds_and_its_recovery_times_match_an_independent_poller(name, tmp_path, capsys):
     # The recording of 'halves' is shorter than the shipped deadline.
     scenario = None if name == "halves" else EXAMPLE / f"{name}.yaml"

@@ -8,11 +8,12 @@ from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, chain
 from tests.builders.workload_events import Load
+from tests.ci.marks import full_except
 
 pytestmark = pytest.mark.long
 NODES, END = ["n1", "n2", "n3", "n4"], 50
 SUITES = {"prices": "ADD", "storage": "SSTORE"}
-SEEDS = range(3)
+SEEDS = full_except(range(3), 0)
 
 
 class Run:

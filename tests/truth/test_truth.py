@@ -17,6 +17,7 @@ from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
 from runner.predicates.service import workload_coverage
+from tests.ci.marks import full
 from tests.truth.__main__ import main
 from tests.truth.expectations import GENERATORS, Check, Expectation
 from tests.truth.properties import ERROR, FALSE_HELD, broken_properties, generate, observe_and_judge, simulate
@@ -198,10 +199,11 @@ def test_reference_model_catches_a_judge_that_accepts_a_recovery_without_progres
 
 
 @pytest.mark.timeout(600)
-def test_a_planted_defect_that_an_expectation_forbids_never_yields_held():
-    tally = plant_seeds(range(40))
+@pytest.mark.parametrize("seeds", [16, full(40)])
+def test_a_planted_defect_that_an_expectation_forbids_never_yields_held(seeds):
+    tally = plant_seeds(range(seeds))
     assert_clean(tally)
-    assert tally.planted.total() > 150
+    assert tally.planted.total() > 3.75 * seeds
     assert tally.planted_in_recorded
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from runner.predicates.chain.proposals import ASSUMED_RANGES
 from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, owner, slot_at
+from tests.ci.marks import full_except
 
 pytestmark = pytest.mark.long
 
@@ -148,7 +149,7 @@ def test_a_slashed_validator_violates_an_expectation_of_zero_slashings():
     assert Devnet(slashed=lambda node, t: t > 50).result(always="slashed == 0") == "violated"
 
 
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", full_except(range(SEEDS), 0, 1))
 def test_proposal_verdicts_never_contradict_the_ground_truth_of_a_random_chain(seed):
     """An outage may make a result unknown, but never wrong."""
     draw = Random(seed)

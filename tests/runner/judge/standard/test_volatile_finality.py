@@ -7,13 +7,14 @@ from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders import ethereum
 from tests.builders.journals import Journal, World, names
+from tests.ci.marks import full
 
 pytestmark = pytest.mark.long
 
 NODES = names(4)
 KILL, START, END = 30.0, 32.0, 70.0
 CHECKPOINTS = "justified", "finalized", "finalized_slot"
-both_presets = pytest.mark.parametrize("preset", ["geth", "beacon"])
+both_presets = pytest.mark.parametrize("preset", ["geth", full("beacon")])
 
 
 def replay(t):
