@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Gate, Series
 from runner.campaigns.statistics import MIN_TRIALS
+from runner.scenario.checks.waivers import waivers_of
 from runner.scenario.model import Scenario
 
 BRIEF = "recovery windows are NOT watched to their end, so a relapse can be missed"
@@ -31,6 +32,7 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
     """
     yield from (f"left out {name}: {reason}" for name, reason in gate.left_out.items())
     yield from gate.caveats
+    yield from _unused_waivers(scenarios.values() if gate.candidate else ())
     if has_network and not any(series.network for series in gate.series):
         yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"
     # ``shares`` names the existing network that the trials of a series share, if any.
@@ -58,6 +60,16 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
         yield (
             f"'slower' has too few trials of {short_list(with_few_trials)}: "
             f"{outcome}. Set 'times' to {MIN_TRIALS} or more"
+        )
+
+
+def _unused_waivers(scenarios: Collection[Scenario]) -> Iterator[str]:
+    applied = {(one.check, one.reason) for scenario in scenarios for one in waivers_of(scenario)}
+    declared = {(one.check, one.reason) for scenario in scenarios for one in scenario.network.waive}
+    for check, reason in sorted(declared - applied):
+        yield (
+            f"the waiver of '{check}' ({reason}) covers no step of this gate: "
+            "'steps' takes kinds of fault, such as power_loss, and no scenarios"
         )
 
 

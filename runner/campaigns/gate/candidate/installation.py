@@ -176,16 +176,20 @@ def _follow_ups(steps: Sequence[RawStep], original: str, repeat: str) -> Iterato
 def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
     """Extend the network's waivers for a step to the steps that the gate has derived from it.
 
-    A check of the whole run cannot tell steps apart, so its waiver then covers them all.
+    A check of the whole run cannot tell steps apart, so its waiver then covers them all. A stall that only
+    prepares a power loss is no reason for that.
     """
     declared = as_list(draft.raw_network.get("waive", []))
     waivers = deepcopy(declared)
     names = [step["name"] for step in draft.steps if "name" in step]
     kinds = list(dict.fromkeys(key for step in draft.steps for key in step if key not in STEP_KEYS))
-    for waiver in (waiver for waiver in waivers if "steps" in waiver):
+    for waiver in [waiver for waiver in waivers if "steps" in waiver]:
         own = as_list(waiver["steps"])
-        if waiver["check"] in WHOLE_RUN and {*names, *kinds}.intersection(own):
-            waiver["steps"] = kinds
+        if waiver["check"] in WHOLE_RUN and (covered := {*names, *kinds}.intersection(own)):
+            if covered == {"fsync"} and "power_loss" in kinds:
+                waivers.remove(waiver)
+            else:
+                waiver["steps"] = kinds
         elif derived := [name for name in names if name not in own and _origin(name, written) in own]:
             waiver["steps"] = [*own, *derived]
     if waivers != declared:

@@ -261,6 +261,21 @@ def test_a_waiver_of_one_fault_does_not_reach_the_next_scenario(tmp_path):
     assert checked == {"crash-all": False, "crash-f-plus-one": True}
 
 
+@pytest.mark.parametrize(("steps", "waived"), [("fsync", "disk-stall"), ("power_loss", "power-loss")])
+def test_a_stall_that_only_prepares_a_fault_brings_no_waiver_with_it(tmp_path, steps, waived):
+    waiver = {"check": "no_conflict", "steps": steps, "reason": "by design"}
+    loaded = read(tmp_path, only(tmp_path, "power-loss", "disk-stall"), waive=waiver)
+    checked = {name for name, one in loaded.scenarios.items() for e in one.expect if e.name == "no conflict"}
+    assert loaded.scenarios.keys() - checked == {waived}
+
+
+@pytest.mark.parametrize(("steps", "warnings"), [("power-loss", 1), ("power_loss", 0), ("outage", 0)])
+def test_a_waiver_that_covers_no_step_gets_a_warning(tmp_path, steps, warnings):
+    waiver = {"check": "connected", "steps": steps, "reason": "by design"}
+    loaded = read(tmp_path, only(tmp_path, "power-loss", "resync"), waive=waiver)
+    assert sum("'connected'" in one for one in loaded.warnings) == warnings
+
+
 def test_only_a_power_loss_gets_the_time_to_make_lost_blocks_again(tmp_path):
     loaded = read(tmp_path, only(tmp_path, "power-loss", "resync"), recovery="8s")
     deadlines = {name: one.network.units["deadline"] for name, one in loaded.scenarios.items()}
