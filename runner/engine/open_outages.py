@@ -47,12 +47,7 @@ def with_extended_faults(plan: Plan, watch: LiveJudge, now_s: float) -> Plan:
 def _started_s(fault: PlannedOccurrence, watch: LiveJudge) -> float:
     """Return when the targets that restarted under the fault were up and responding, on the timeline."""
     zero, memory = watch.history.zero or 0.0, watch.history.memory
-    ends = (
-        memory.visibility.first_current(node, "", max(one.end, one.unready_until))
-        for node in fault.chosen.targets
-        for one in memory.states.starts(node)
-        if one.commanded > zero + fault.start_s
-    )
+    ends = (memory.started_up(node, zero + fault.start_s) for node in fault.chosen.targets)
     return max(ends, default=-inf) - zero
 
 

@@ -33,6 +33,7 @@ from runner.judge.signals.expressions import (
 )
 from runner.judge.signals.sample_results import Resolution
 from runner.judge.standard import shared_recoveries, standard_results
+from runner.judge.standard.omissions import unfinished_starts
 from runner.judge.standard.standard_frames import StandardFrame, standard_frames
 from runner.judge.standard.switched_off import switched_off
 from runner.judge.standard.unchecked_damage import UncheckedDamage
@@ -44,7 +45,7 @@ from runner.judge.verdict.causes import as_written
 from runner.judge.verdict.containers import container_failures, excused_incidents, unexcused
 from runner.judge.verdict.failure_context import with_context
 from runner.judge.verdict.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
-from runner.judge.verdict.incidents import incidents, stop_verdicts
+from runner.judge.verdict.incidents import incidents, stop_verdicts, waived_writes
 from runner.judge.verdict.outcome import caveats, conclude, gaps, remedies
 from runner.judge.verdict.query_failures import QueryFailures
 from runner.judge.windows.frame import Frame
@@ -198,10 +199,13 @@ def judge(
     outcome_inputs = index, expectations, required_faults, stop_condition_problems, unexcused(containers)
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
-    recorded = (*incidents(index, history), *excused_incidents(containers))
+    workloads = workload_stats(index)
+    waived = waived_writes(workloads, applied.waivers, index)
+    recorded = (*incidents(index, history), *waived, *excused_incidents(containers))
     dropped = () if index.zero is None else tuple(switched_off(scenario, index))
     lacking += (one for one in dropped if one.check == "serves")
     lacking += untriggered(proofs, required)
+    lacking += unfinished_starts(index, history.memory) if scenario.standard else ()
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
         run=str(header.get("run", "")),
@@ -216,7 +220,7 @@ def judge(
         versions=header.get("versions") or {},
         sampled_s=index.every(),
         undisturbed=is_control_trial,
-        workload=workload_stats(index),
+        workload=workloads,
         plugins=tuple(header.get("plugins") or ()),
         reported_peers=peer_comparisons.results(),
         propagation=propagation_stats(scenario, index, history, units),

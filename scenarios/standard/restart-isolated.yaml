@@ -1,6 +1,6 @@
 seatrial: 2
 name: restart-isolated
-about: Cut one node off, and crash it. It must start without peers, and find them when they return.
+about: Cut one node off, and crash it. It must survive a start without peers, and find them when they return.
 network: network.yaml
 limits: {lose_quorum: true}
 timeline:

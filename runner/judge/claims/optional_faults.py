@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterator, Mapping
 
 from runner.judge.claims.fault_verification import Proof
+from runner.judge.claims.storage import TRIGGER_ADVICE
 from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Scenario
 from runner.scenario.validation import OPTIONAL, RESOLVED
@@ -32,4 +33,5 @@ def untriggered(proofs: Mapping[str, Proof], required: Container[str]) -> Iterat
     """Yield the faults that ``required_proofs`` has left out, because they may have tested nothing."""
     for name, proof in proofs.items():
         if name not in required:
-            yield NotChecked(proof.occurrence.kind, f"'{name}' is unverified: {proof.reason}", "left_out")
+            reason = proof.reason.removesuffix(TRIGGER_ADVICE)
+            yield NotChecked(proof.occurrence.kind, f"'{name}' is unverified: {reason}", "left_out")

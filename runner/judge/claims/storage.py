@@ -26,6 +26,8 @@ _WHILE_DOWN = {
 }
 """Disk operation → its expected effect."""
 
+TRIGGER_ADVICE = "; check the pattern and 'nth', or lengthen the step"
+
 
 def _targets(occurrence: Occurrence, interval: Interval) -> list[str]:
     return [node for node in occurrence.targets if interval.units is None or node in interval.units]
@@ -135,7 +137,7 @@ def _prove_rule(kind: str, index: JournalIndex, occurrence: Occurrence, interval
         (removal["why"] for hits, removal in events_by_node.values() if removal and not hits),
         "no call was reported",
     )
-    absent = f"the fault was not triggered ({miss_reason}); check the pattern and 'nth', or lengthen the step"
+    absent = f"the fault was not triggered ({miss_reason}){TRIGGER_ADVICE}"
     hits_by_node = {node: hits for node, (hits, _) in events_by_node.items()}
     result = _result(hits_by_node, expected="the fault is triggered", absent=absent)
     removal_times = [float(removal["t"]) for _, removal in events_by_node.values() if removal]

@@ -440,6 +440,12 @@ class FactHistory:
         pairs.take(values, self.series(per))
         return pairs.ledger
 
+    def started_up(self, node: str, since: float, until: float = inf) -> float:
+        """Return when a node was ready and responding after its starts in a period; -inf without a start."""
+        starts = (one for one in self.states.starts(node) if since < one.commanded < until)
+        ends = (self.visibility.first_current(node, "", max(one.end, one.unready_until)) for one in starts)
+        return max(ends, default=-inf)
+
     def was_down(self, node: str, since: float) -> bool:
         """Check whether the node was down, paused or starting at some time after ``since``."""
         return any(end is None or end > since for _, end in self.down.get(node, ()))

@@ -10,7 +10,9 @@ from math import inf
 
 from faults.node_references import IDENTITY_FACTS
 from runner.judge.findings.finding import Answer
+from runner.judge.findings.share import names
 from runner.judge.findings.spans import Spans
+from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.signals.expressions import required_facts
 from runner.judge.signals.sample_results import SampleResult
@@ -96,6 +98,20 @@ def _of_proposals(samples: Sequence[SampleResult]) -> NotChecked | None:
     return NotChecked(
         "proposes", last.reason if last else "no proposer owed a block after a fault", "unexamined"
     )
+
+
+def unfinished_starts(index: JournalIndex, memory: FactHistory) -> Iterator[NotChecked]:
+    """Yield the faults under which a target restarted, and which ended before it was up.
+
+    That is no failure, because a healthy node may serve nothing until it has found its peers.
+    """
+    for fault in index.occurrences.values():
+        end = fault.end or inf
+        if fault.starts_processes or end > index.closed:
+            continue
+        if late := [node for node in fault.targets if memory.started_up(node, fault.start, end) > end]:
+            reason = f"{names(late, 3)} restarted under '{fault.name}', and did not come up while it lasted"
+            yield NotChecked("start-up", reason, "left_out")
 
 
 def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChecked]:

@@ -1,8 +1,8 @@
-"""The crashes and finality conflicts of a run, whether or not an expectation checks for them."""
+"""The damage that a run recorded, whether or not an expectation checks for it."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from math import inf
 
@@ -16,7 +16,10 @@ from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.node_versions import declared_version
 from runner.records.blind_spots import Incident
+from runner.records.checks import DAMAGE
+from runner.records.standard_checks import AppliedWaiver
 from runner.records.stops import StopVerdict
+from runner.records.verdict import WorkloadVerdict
 from runner.scenario.model import Group, Network
 
 FINAL = "finalized"
@@ -30,6 +33,21 @@ def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
     layers = history.memory.by_layer.values() or (history.memory,)
     conflicts = (conflict for memory in layers for conflict in _conflict(index, history, memory))
     return (*islice(conflicts, 1), *_crashes(index))
+
+
+def waived_writes(
+    workloads: Mapping[str, WorkloadVerdict], waivers: Iterable[AppliedWaiver], index: JournalIndex
+) -> Iterator[Incident]:
+    """Yield the lost and duplicated writes that no check reports, because of a waiver."""
+    waived, end_s = {one.check for one in waivers if not one.nodes}, index.closed - index.start
+    for name, load in workloads.items():
+        for check, count, verb in (
+            ("nothing_lost", load.lost, "lost"),
+            ("nothing_twice", load.doubled, "duplicated"),
+        ):
+            if count and check in waived:
+                text = f"{name}: the network {verb} at least {count} of {load.sent} writes"
+                yield Incident(DAMAGE[check].kind, end_s, (), text, waived=True)
 
 
 def stop_verdicts(index: JournalIndex, network: Network | None = None) -> Iterator[StopVerdict]:

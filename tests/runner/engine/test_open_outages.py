@@ -69,4 +69,6 @@ def test_a_node_that_restarts_under_a_fault_meets_it_once_it_is_up(
         run.clock.at(10.0, schedule)
         run.end()
         (span,) = run.live.scheduler.plan.occurrences[0].spans
+        verdict = judge(run.live.scenario_to_judge, run.written)
     assert span.end_s - span.start_s == pytest.approx(lasted_s, abs=2)
+    assert any(one.check == "start-up" for one in verdict.not_checked) == (responds_s > lasted_s)

@@ -172,6 +172,21 @@ def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_fr
     assert [one.verdict for one in results if one.name.startswith("full recovery")] == [outcome]
 
 
+@pytest.mark.parametrize(("copies", "kinds"), [(0, ["lost_write"]), (1, []), (2, ["duplicate_write"])])
+def test_waived_damage_to_writes_is_still_listed(copies, kinds):
+    document = {
+        "seatrial": 2,
+        "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}},
+        "workload": {"name": "payments", "send": "transactions", "rate": "8/s"},
+        "timeline": [{"for": "4s", "isolate": "n4", "name": "split"}],
+        "waive": [{"check": check, "reason": "by design"} for check in ("nothing_lost", "nothing_twice")],
+    }
+    journal = Journal(World(NODES, lambda t, node: chain(t)), 40.0).split(11, 15, [NODES[:3], ["n4"]])
+    Load(NODES, 40.0, at=1.0, rate=8, stored=lambda *write: copies if write[2] == 20 else 1).write(journal)
+    verdict = judge(load(document).scenario, journal.events())
+    assert (verdict.verdict, [one.kind for one in verdict.incidents if one.waived]) == ("held", kinds)
+
+
 def test_the_final_stop_avoids_nodes_whose_crashes_are_waived():
     scenario = load(
         {
