@@ -13,6 +13,8 @@ from runner.devnet import bugs
 from tests.ci.shipped import SCENARIOS
 
 SETS = ("planted", "real", "misconfigured")
+VERSION_SPLIT = {"symptom": "(mixed|upgrade).*: (connected|available): ", "log": "unsupported version"}
+"""A rolling upgrade shows this split as an outage, but a network that stays mixed shows the split itself."""
 
 
 @dataclass(frozen=True)
@@ -50,11 +52,12 @@ def _planted() -> Iterator[Case]:
     yield (healthy := _healthy("planted", "devnet", "standard", {"network": "network.yaml"}))
     for bug in bugs.as_json()["bugs"]:
         network = deepcopy(healthy.network)
+        needs_newer_peer = bug["name"] == "refuses-newer"
         for group in network["nodes"]:
-            needs_newer_peer = bug["name"] == "refuses-newer"
             (group if needs_newer_peer else group["versions"]["v2"])["bugs"] = [bug["name"]]
         symptom = f": {bug['expectation']}: .*{re.escape(bug['reason_has'])}"
-        yield replace(healthy, name=bug["name"], network=network, symptom=symptom)
+        case = replace(healthy, name=bug["name"], network=network, symptom=symptom)
+        yield replace(case, **VERSION_SPLIT) if needs_newer_peer else case
 
 
 def _real(defects) -> Iterator[Case]:
