@@ -35,7 +35,7 @@ def measure(rate: int, contracts: str) -> float:
     sets = (f"workload.rate={rate}/s", f"workload.contracts={contracts}", "timeline.0.at=5m")
     with tempfile.TemporaryDirectory() as out:
         command = [
-            "seatrial",
+            Path(sys.executable).with_name("seatrial"),
             "run",
             ROOT / "scenarios/geth/load.yaml",
             "--out",
