@@ -13,8 +13,6 @@ from runner.devnet import bugs
 from tests.ci.shipped import SCENARIOS
 
 SETS = ("planted", "real", "misconfigured")
-VERSION_SPLIT = {"symptom": "(mixed|upgrade).*: (connected|available): ", "log": "unsupported version"}
-"""A rolling upgrade shows this split as an outage, but a network that stays mixed shows the split itself."""
 
 
 @dataclass(frozen=True)
@@ -32,7 +30,7 @@ class Case:
 
 def all_cases() -> list[Case]:
     table = _read(Path(__file__).with_name("cases.yaml"))
-    return [*_planted(), *_real(table["real"]), *_misconfigured(table["misconfigured"])]
+    return [*_planted(table["planted"]), *_real(table["real"]), *_misconfigured(table["misconfigured"])]
 
 
 def _read(file):
@@ -48,7 +46,7 @@ def _healthy(set_name, name, folder, source) -> Case:
     return Case(set_name, f"{name}-healthy", folder, network, source.get("parameters", {}))
 
 
-def _planted() -> Iterator[Case]:
+def _planted(symptoms) -> Iterator[Case]:
     yield (healthy := _healthy("planted", "devnet", "standard", {"network": "network.yaml"}))
     for bug in bugs.as_json()["bugs"]:
         network = deepcopy(healthy.network)
@@ -57,7 +55,7 @@ def _planted() -> Iterator[Case]:
             (group if needs_newer_peer else group["versions"]["v2"])["bugs"] = [bug["name"]]
         symptom = f": {bug['expectation']}: .*{re.escape(bug['reason_has'])}"
         case = replace(healthy, name=bug["name"], network=network, symptom=symptom)
-        yield replace(case, **VERSION_SPLIT) if needs_newer_peer else case
+        yield replace(case, **symptoms.get(case.name, {}))
 
 
 def _real(defects) -> Iterator[Case]:

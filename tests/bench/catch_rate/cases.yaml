@@ -1,5 +1,10 @@
 # 'symptom' is searched in "TRIAL: CHECK: REASON" of each violated check, and 'log' in that trial's node logs.
 
+# A planted bug declares its symptom in its own scenario. In the gate's scenarios, another check can report it first.
+planted:
+  refuses-newer: {symptom: '(mixed|upgrade).*: (connected|available): ', log: unsupported version}
+  stalls-when-paused: {symptom: 'pause.*: (available|progress): .*finalized did not'}
+
 # Each takes the network, parameters and workload of its file in scenarios/known-bugs, but not its faults or their deadline.
 # 'fixed' is a release without any listed defect. 'idle' adds the waiver that the gate asks for if nothing writes.
 real:
