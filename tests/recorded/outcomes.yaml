@@ -92,6 +92,8 @@
   [{verdict: violated, violated: [no rollback], unknown: [full recovery (restart-all), no lost write, no stale read], unverified: [restart-all]}]
 "recorded/candidates::monero-without-its-chain":
   [{verdict: violated, violated: [no lost chain]}]
+"recorded/runs::etcd-silent-without-peers":
+  [{verdict: held}]
 "recorded/runs::neo-go-blackout":
   [{verdict: violated, violated: [no conflict, no rollback], unknown: [full recovery (blackout)]}]
 "recorded/runs::network-hangs-after-the-heal":

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from runner.judge.findings.evidence import NodeEvidence, Observed
 from runner.judge.findings.spans import Span, Spans
 from runner.judge.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS
+from runner.judge.observed.node_states import State
 from runner.judge.observed.snapshot import NodeView
 from runner.judge.observed.visibility import exceeds_resolution
 
@@ -128,14 +129,17 @@ def _not_due(view: Instant, node: str, interrupted: float) -> Spans:
     """Return when a node, unobserved since ``interrupted``, need not report a fact.
 
     That is its downtime. A fact that it has not reported since a start is also not due within the grace.
+    If the check allows gaps, the start-up of a silent node lasts until it can reach a quorum.
     """
-    down = ((start, inf if end is None else end) for start, end in view.memory.down.get(node, ()))
-    graces = (
-        (start.began, min(start.grace_end, start.interrupted))
-        for start in view.memory.states.starts(node)
-        if interrupted < start.end
-    )
-    return Spans([*down, *graces])
+    memory = view.memory
+    not_due = [(start, inf if end is None else end) for start, end in memory.down.get(node, ())]
+    for start in (one for one in memory.states.starts(node) if interrupted < one.end):
+        not_due.append((start.began, min(start.grace_end, start.interrupted)))
+        if view.missing:
+            responded = memory.visibility.first_current(node, "", start.end)
+            cut_off = memory.states.spans(node, State.NO_QUORUM).overlapping(start.end, start.end)
+            not_due += ((start.end, min(end, responded)) for _, end in cut_off if end < inf)
+    return Spans(not_due)
 
 
 def is_never_observed(view: Instant, node: str, fact: str) -> bool:
