@@ -26,11 +26,10 @@ from runner.networks.base import Driver, NetworkError, group_of
 from runner.networks.discovery import with_node_ports
 from runner.records.events.workloads import WorkloadEvent
 from runner.workload.config import EVM_KEY, REQUEST_VARIABLES, RequestTemplate, Workload
+from runner.workload.history import RELAY_S
 
 PAIR_EVERY_S = 0.5
 """Each writer-reader pair is read this often, as far as the rate and ``MAX_FANOUT`` allow."""
-RELAY_S = 1.0
-"""The interval at which agents report acknowledgements, which the runner relays to other hosts."""
 _SIGNER = Path(runner.workload.__file__).with_name("evm_signer.py")
 _SIGNER_MODULES = ("eth_keys", "rlp", "Crypto")
 _CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141

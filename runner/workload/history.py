@@ -29,6 +29,8 @@ BUCKETS_PER_DOUBLING = 10
 MIN_LATENCY_MS = 0.05
 MAX_CACHED_CODES = 1 << 16
 SLOT_S = 0.1
+RELAY_S = 1.0
+"""The interval at which agents report acknowledgements, which the runner relays to other hosts."""
 
 
 class Codes(dict[float, int]):
@@ -198,9 +200,14 @@ class Stream:
 
     def acknowledged_between(self, start: float, end: float) -> int:
         """Count the writes that were both due and acknowledged in an interval."""
+        return len(self.acknowledgement_times(start, end))
+
+    def acknowledgement_times(self, start: float, end: float) -> list[float]:
+        """Return when the writes that were due in an interval were acknowledged, up to its end."""
         numbers = range(self.from_(start), min(self.from_(end), len(self.outcomes)))
         # Outcome codes from ``ACKNOWLEDGED`` up mean success, and encode the latency.
-        return sum(self.outcomes[n] >= ACKNOWLEDGED and self.acknowledged_at(n) <= end for n in numbers)
+        times = (self.acknowledged_at(n) for n in numbers if self.outcomes[n] >= ACKNOWLEDGED)
+        return [t for t in times if t <= end]
 
     def late_s(self, start: float, end: float) -> float:
         """Return the load generator's maximum delay in an interval."""

@@ -98,6 +98,8 @@
   [{verdict: violated, violated: [no conflict, no rollback], unknown: [full recovery (blackout)]}]
 "recorded/runs::network-hangs-after-the-heal":
   [{verdict: violated, violated: [after split]}]
+"recorded/runs::one-relayed-read-fails-in-an-election":
+  [{verdict: held}]
 "recorded/runs::rejects-and-shaped-ports":
   [{verdict: inconclusive, unverified: [link-5], gaps: [fault]}]
 "recorded/runs::roll-with-slow-polls":

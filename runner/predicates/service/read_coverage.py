@@ -11,6 +11,7 @@ from runner.judge.decision import after_fault, read_duty
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
 from runner.judge.observed.visibility import RESOLUTION_S, Span
 from runner.predicates.service.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
+from runner.workload.history import RELAY_S
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
@@ -106,6 +107,7 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
     was still recovering from a fault, and so did not have to serve.
     """
     reads = load.reads
+    one_turn_s = RELAY_S if reads.rotation_s else 0.0  # another host gets only the newest key of each relay
     for writer, stream in load.streams.items():
         min_writes = 2 * ceil(_readers_of(load, writer) / reads.fanout)
         if len(stream.acknowledged) < min_writes:
@@ -118,7 +120,8 @@ def _unread_pairs(load: WorkloadHistory, view: View, recovering: Mapping[str, li
                 # Leave out the writes near the edges, whose reads may fall outside the silent period. A key
                 # can take ``rotation_s`` longer to reach a reader on another host.
                 inner_span = start + _EDGE_S, end - _EDGE_S - reads.rotation_s
-                if stream.acknowledged_between(*inner_span) >= min_writes:
+                times = stream.acknowledgement_times(*inner_span)
+                if len(times) >= min_writes and max(times) - min(times) >= one_turn_s:
                     yield _unread_gap(load, view, writer, reader, (start, end))
 
 
