@@ -5,7 +5,7 @@ import pytest
 from runner.judge.standard.omissions import verification
 from runner.observers.prometheus import prometheus
 from runner.scenario import load
-from runner.scenario.observers.observe import preset
+from runner.scenario.observers.observe import facts_of, preset
 
 pytestmark = pytest.mark.quick
 METRICS = """# TYPE spacemesh_tortoise_state_layers gauge
@@ -47,13 +47,14 @@ def test_format_1_takes_no_layer_number_from_the_alias(condition):
 
 
 @pytest.mark.parametrize("order", [1, -1])
-def test_one_group_with_the_metrics_is_enough(order):
+def test_no_group_has_the_alias_if_one_has_the_metrics(order):
     observers = [("plain", "spacemesh"), ("full", ["spacemesh", "spacemesh-metrics"])][::order]
     groups = [
         {"group": name, "names": name, "count": 1, "run": ["x"], "observe": observe}
         for name, observe in observers
     ]
     expect = [{"always": {"progress": {"fact": "verified", "of": "full"}}}]
-    assert not load(
-        {"seatrial": 1, "network": {"driver": "local", "nodes": groups}, "expect": expect}
-    ).problems
+    loaded = load({"seatrial": 1, "network": {"driver": "local", "nodes": groups}, "expect": expect})
+    assert not loaded.problems
+    reporting = [one.name for one in loaded.scenario.network.groups if "verified" in facts_of(one.observe)]
+    assert reporting == ["full"]

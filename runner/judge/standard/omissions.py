@@ -135,8 +135,9 @@ def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChec
 def verification(scenario: Scenario) -> Iterator[NotChecked]:
     """Say that Spacemesh's API does not show which layers are verified."""
     is_claimed = scenario.standard or "verified" in required_facts(scenario)
-    if is_claimed and any(map(lacks_verification, queries_by_group(scenario.network).values())):
-        alias = "" if scenario.standard else "'verified' is only another name for 'head'; "
+    lacking = next(filter(lacks_verification, queries_by_group(scenario.network).values()), None)
+    if is_claimed and lacking:
+        alias = "'verified' is only another name for 'head'; " if "verified" in facts_of(lacking) else ""
         yield NotChecked(
             "verification", f"{alias}add the preset 'spacemesh-metrics' to 'observe'", fact="verified"
         )

@@ -349,7 +349,7 @@ def _check_fact(mention: Mention, names: Names, context: Context) -> None:
     if isinstance(value, Duration):
         _check_duration(Mention("duration", value, mention.loc), names, context)
     if context.facts is not None and (
-        (fact not in context.facts and fact not in types) or context.is_alias.get(fact)
+        (fact not in context.facts and fact not in types) or fact in context.aliases
     ):
         if fact in names.units and not isinstance(mention.value, Bound):
             return  # the name refers to a protocol time unit

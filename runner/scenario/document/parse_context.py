@@ -67,8 +67,8 @@ class Context:
     """The names of the reported graphs."""
     withdrawn_facts: dict[str, str] = field(default_factory=dict, kw_only=True)
     """A fact that a preset in use had in an earlier release → what to use instead."""
-    is_alias: dict[str, bool] = field(default_factory=dict, kw_only=True)
-    """A withdrawn fact → whether it only stands for another, so that only its hashes mean something."""
+    aliases: set[str] = field(default_factory=set, kw_only=True)
+    """The withdrawn facts that only stand for another, so that only their hashes mean something."""
     folder: Path = Path()
     """The base of relative paths."""
     hosts: Mapping[str, Sequence[str]] | None = None
@@ -147,7 +147,7 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
         if isinstance(model, Targets) and name in _NAME_FIELDS and value is not None:
             _collect_targets(value, raw_value, field_loc, context)
         elif name in _FACT_FIELDS and isinstance(value, str) and isinstance(model, Predicate):
-            if not (context.is_alias.get(value) and model.name in _ON_HASHES):
+            if not (value in context.aliases and model.name in _ON_HASHES):
                 context.mention("fact", value, field_loc)
         elif name == "graph" and isinstance(value, str) and _reads_graph(model, value):
             context.mention("graph", value, field_loc)

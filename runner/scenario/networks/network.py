@@ -37,7 +37,14 @@ from runner.scenario.networks.setup_steps import read_setup
 from runner.scenario.networks.topology import read_topology
 from runner.scenario.observers.fact_types import types_of
 from runner.scenario.observers.layers import unit_conflicts
-from runner.scenario.observers.observe import DEVNET, facts_of, protocols_of, read_observe
+from runner.scenario.observers.observe import (
+    DEVNET,
+    facts_of,
+    lacks_verification,
+    protocols_of,
+    read_observe,
+    with_verified_head,
+)
 from runner.scenario.problems import (
     Loc,
     UnknownName,
@@ -129,7 +136,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
 
     # Read the other sections. Each reader reports its own problems, so that the user sees all at once.
     units = _read_units(raw.get("units"), (*loc, "units"), groups, context)
-    observe, facts = _read_observers(raw.get("observe"), (*loc, "observe"), groups, driver, context)
+    observe, groups = _read_observers(raw.get("observe"), (*loc, "observe"), groups, context)
+    facts = None if observe is None else _read_facts(observe, groups, driver, context)
     if len(groups) < len(ensure_list(raw.get("nodes"))) or _has_lost_facts(groups, context):
         facts = None
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
@@ -356,36 +364,37 @@ def _default_ports(groups: tuple[ParsedGroup, ...]) -> dict[str, int]:
 
 
 def _read_observers(
-    raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
-) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
-    """Parse the network's ``observe`` (``raw``). Return (its queries, the names of all available facts).
-
-    Facts come from three sources: these queries, each group's own ``observe``, and the built-in observer of
-    devnet nodes. The built-in observer applies only if the network has no ``observe``. Without any source,
-    only the facts that the kernel shows are available.
-
-    If ``observe`` is invalid, both results are None. If there is no source and the driver is unknown, the
-    facts are None.
-    """
-    ports = _default_ports(groups)
-    queries = () if raw is None else read_observe(raw, loc, ports, context)
-    if queries is None:
-        return None, None
-    queries_by_group = [
-        group.validated.observe
+    raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context
+) -> tuple[tuple[Observe, ...] | None, tuple[ParsedGroup, ...]]:
+    """Return the network's queries (None if they are invalid) and its groups, with format 1's alias."""
+    queries = () if raw is None else read_observe(raw, loc, _default_ports(groups), context)
+    if queries is None or context.format > 1 or not lacks_verification(_all_queries(queries, groups)):
+        return queries, groups
+    if not context.plugins.is_resolved:
+        context.aliases.add("verified")
+    return with_verified_head(queries), tuple(
+        replace(group, validated=replace(own, observe=with_verified_head(own.observe)))
+        if (own := group.validated) and own.observe
+        else group
         for group in groups
-        if group.validated is not None and group.validated.observe is not None
-    ]
-    uses_devnet_observer = raw is None and any(group.use == "devnet" for group in groups)
-    if not (queries or queries_by_group or uses_devnet_observer):
-        return (), (KERNEL_FACTS if driver in DRIVERS else None)
-    all_queries = list(queries)
-    for group_queries in queries_by_group:
-        all_queries.extend(group_queries)
-    if uses_devnet_observer:
+    )
+
+
+def _all_queries(queries: tuple[Observe, ...], groups: tuple[ParsedGroup, ...]) -> list[Observe]:
+    return [*queries, *(query for group in members(groups) for query in group.observe or ())]
+
+
+def _read_facts(
+    queries: tuple[Observe, ...], groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
+) -> frozenset[str] | None:
+    """Return the names of all available facts; None if nothing is observed and the driver is unknown."""
+    all_queries = _all_queries(queries, groups)
+    if not queries and any(group.use == "devnet" for group in groups):
         all_queries.append(DEVNET)
+    if not all_queries:
+        return KERNEL_FACTS if driver in DRIVERS else None
     context.fact_types = types_of(all_queries)
-    return queries, _available_facts(facts_of(all_queries))
+    return _available_facts(facts_of(all_queries))
 
 
 def _available_facts(reported: frozenset[str]) -> frozenset[str]:

@@ -94,11 +94,6 @@ def read_observe(
         for index, queries in enumerate(parsed):
             _check_fact_parameters(queries or (), earlier, item_loc(index), context)
             earlier += queries or ()
-    if context.format == 1 and lacks_verification(all_queries):
-        all_queries = tuple(map(_with_verified_head, all_queries))
-        context.is_alias.setdefault("verified", not context.plugins.is_resolved)
-    elif "verified" in facts_of(all_queries):
-        context.is_alias["verified"] = False
     context.graphs |= graphs_of(all_queries)
     if all_are_valid and all_queries and all_queries[0].is_derived:
         text = (
@@ -119,10 +114,14 @@ def lacks_verification(queries: Sequence[Observe]) -> bool:
     return len(others) < len(queries) and "verified" not in facts_of(others)
 
 
-def _with_verified_head(query: Observe) -> Observe:
+def with_verified_head(queries: Iterable[Observe]) -> tuple[Observe, ...]:
     """Keep the released meaning of ``verified``."""
-    has_head = query.preset in _WITHDRAWN_FACTS and "head" in query.facts
-    return replace(query, facts={**query.facts, "verified": query.facts["head"]}) if has_head else query
+    return tuple(
+        replace(query, facts={**query.facts, "verified": query.facts["head"]})
+        if query.preset in _WITHDRAWN_FACTS and "head" in query.facts
+        else query
+        for query in queries
+    )
 
 
 def _with_layer(
