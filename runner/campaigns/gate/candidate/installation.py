@@ -176,8 +176,8 @@ def _follow_ups(steps: Sequence[RawStep], original: str, repeat: str) -> Iterato
 def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
     """Extend the network's waivers for a step to the steps that the gate has derived from it.
 
-    A check of the whole run cannot tell steps apart, so its waiver then covers them all. A stall that only
-    prepares a power loss is no reason for that.
+    A check of the whole run cannot tell steps apart, so its waiver then covers them all. A step that only
+    prepares another is no reason for that.
     """
     declared = as_list(draft.raw_network.get("waive", []))
     waivers = deepcopy(declared)
@@ -185,8 +185,9 @@ def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
     kinds = list(dict.fromkeys(key for step in draft.steps for key in step if key not in STEP_KEYS))
     for waiver in [waiver for waiver in waivers if "steps" in waiver]:
         own = as_list(waiver["steps"])
-        if waiver["check"] in WHOLE_RUN and (covered := {*names, *kinds}.intersection(own)):
-            if covered == {"fsync"} and "power_loss" in kinds:
+        covered = [step for step in draft.steps if {step.get("name"), *step.keys() - STEP_KEYS} & {*own}]
+        if waiver["check"] in WHOLE_RUN and covered:
+            if all(_only_prepares(step, draft.steps) for step in covered):
                 waivers.remove(waiver)
             else:
                 waiver["steps"] = kinds
@@ -194,6 +195,12 @@ def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
             waiver["steps"] = [*own, *derived]
     if waivers != declared:
         draft.sets["network.waive"] = waivers
+
+
+def _only_prepares(step: RawStep, steps: Sequence[RawStep]) -> bool:
+    """Return whether a fault need not trigger, and another step takes its time from it."""
+    is_optional = any(isinstance(fault, dict) and fault.get("optional") for fault in step.values())
+    return is_optional and any(step.get("name") in str(other.get("at")).split() for other in steps)
 
 
 def _origin(name: str, written: Collection[str]) -> str:

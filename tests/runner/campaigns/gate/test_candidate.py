@@ -261,7 +261,10 @@ def test_a_waiver_of_one_fault_does_not_reach_the_next_scenario(tmp_path):
     assert checked == {"crash-all": False, "crash-f-plus-one": True}
 
 
-@pytest.mark.parametrize(("steps", "waived"), [("fsync", "disk-stall"), ("power_loss", "power-loss")])
+@pytest.mark.parametrize(
+    ("steps", "waived"),
+    [("fsync", "disk-stall"), (["stall", "stall-all"], "disk-stall"), ("power_loss", "power-loss")],
+)
 def test_a_stall_that_only_prepares_a_fault_brings_no_waiver_with_it(tmp_path, steps, waived):
     waiver = {"check": "no_conflict", "steps": steps, "reason": "by design"}
     loaded = read(tmp_path, only(tmp_path, "power-loss", "disk-stall"), waive=waiver)
