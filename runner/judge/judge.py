@@ -459,6 +459,7 @@ def view_of(
     deadline: float = inf,
     seam: float = inf,
     is_failover: bool = False,
+    is_standard: bool = False,
 ) -> View:
     """Build the view on which predicates are evaluated: the history, as of the snapshot ``now``.
 
@@ -495,6 +496,7 @@ def view_of(
         deadline=deadline,
         seam=seam,
         is_failover=is_failover,
+        is_standard=is_standard,
     )
 
 
@@ -582,6 +584,7 @@ def _window_view(
         deadline=frame.deadline,
         seam=frame.event_period[1] if frame.event_period and window.phase == "during" else inf,
         is_failover=isinstance(window, Grace),
+        is_standard=window.expectation.standard,
     )
 
 

@@ -51,6 +51,7 @@ class Instant:
     """In ``during``, the time from which observations belong to the recovery."""
     is_failover: bool = field(default=False, kw_only=True)
     """Whether a ``during`` is being timed: like ``after``, but from an onset and with its own exemptions."""
+    is_standard: bool = field(default=False, kw_only=True)
 
     @property
     def sample_s(self) -> float:

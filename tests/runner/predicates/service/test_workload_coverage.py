@@ -1,5 +1,7 @@
 """Lookup self-tests, the final read-back and coverage of workload predicates."""
 
+from random import Random
+
 import pytest
 
 from runner.judge.judge import judge
@@ -222,3 +224,15 @@ def test_missing_excuses_periods_without_reads_that_together_fit_into_it(silence
     [found] = judge(scenario(expectation), recorded(reads=reads).events()).expectations
     assert found.verdict == verdict
     assert any("n2" in caveat for caveat in found.caveats) == (verdict == "held")
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_a_reader_on_another_host_may_miss_one_relay_but_not_several(seed):
+    rng = Random(seed)
+    start, writes_s = rng.uniform(8, 28), rng.uniform(1.5, 5) if seed % 2 else rng.uniform(0.6, 1)
+    journal = recorded(
+        header=AUDITED | {"rotation_s": 1.0},
+        answer=lambda node, due: ("refused", "no leader") if writes_s < due - start < 6 else ("ok", 4.0),
+        reads=lambda writer, reader, due: not (0 if reader == "n2" else writes_s) < due - start < 6,
+    )
+    assert always(journal, "no_stale_read").verdict == ("unknown" if writes_s > 1 else "held")
