@@ -146,7 +146,6 @@ def test_failure_to_deploy_exits_4_and_reports_its_cause(
     assert re.search(cause, project.call(*RUN, *within, code=4))
 
 
-@pytest.mark.core
 def test_a_restarted_container_does_not_hide_a_crash(project: Project) -> None:
     count = "echo >> /data/starts; n=0; while read line; do n=$$((n+1)); done < /data/starts"
     file = project.folder / "statefulset.yaml"

@@ -87,7 +87,6 @@ def test_gate_runs_the_install_and_delete_hooks_of_a_helm_chart(chart: Project) 
     assert not any(form in stored for form in (CANARY.encode(), base64.b64encode(CANARY.encode())))
 
 
-@pytest.mark.core("pre-install")
 @pytest.mark.parametrize("event", ["pre-install", "post-install"])
 def test_a_failed_hook_fails_the_deployment_although_its_job_is_deleted(chart: Project, event: str) -> None:
     assert "exited with code 3" in chart.call(*RUN, *values(failing=event), code=4)

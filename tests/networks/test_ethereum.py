@@ -100,6 +100,7 @@ def test_rollback_is_detected_on_the_same_killed_geth_nodes_as_an_independent_po
     assert {node for node, own in result["nodes"].items() if own["verdict"] == "violated"} == {"el1", "el2"}
 
 
+@pytest.mark.full
 @pytest.mark.timeout(300)
 def test_the_recorded_fork_holds_and_its_times_match_the_beacon_nodes_logs(tmp_path, capsys):
     _, verdict = judge_recording("fork", EXAMPLE / "fork.yaml", tmp_path, capsys, FORK_RUNS)

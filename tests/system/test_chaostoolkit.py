@@ -416,7 +416,6 @@ def test_failed_action_makes_all_later_probes_unknown(chaos, up, wrong, why):
     assert all(one["verdict"] == "unknown" and why in one["reason"] for one in result), result
 
 
-@pytest.mark.core("alone")
 @pytest.mark.parametrize("controls", [[], [{"name": "seatrial", "provider": CONTROL}]], ids=["alone", "told"])
 def test_probes_are_unknown_if_no_fault_was_injected(chaos, up, controls):
     idle = {"type": "action", "name": "idle", "provider": {"type": "process", "path": "true"}}

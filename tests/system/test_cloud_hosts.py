@@ -189,7 +189,6 @@ class LoneDevnet(ExternalDevnet):
         return super()._config(name) | {"peers": {}}
 
 
-@pytest.mark.core("LoneDevnet")
 @pytest.mark.parametrize("nodes", [LoneDevnet], indirect=True)
 def test_a_partition_bypassed_by_short_connections_through_nat_is_not_verified(
     nodes, network, trial, tmp_path
@@ -276,7 +275,6 @@ def test_doctor_does_not_log_in_to_hosts_without_nodes(network, nodes, tmp_path)
     assert [f"host {name}" in done.out for name in nodes.names] == [True, False, False], done
 
 
-@pytest.mark.core("True")
 @pytest.mark.parametrize("has_public_addresses", [True, False])
 def test_live_expectation_does_not_hold_until_a_nat_bypass_is_ruled_out(
     nodes, network, tmp_path, has_public_addresses

@@ -119,7 +119,6 @@ def test_a_node_exit_right_after_an_upgrade_counts_as_a_crash(docker, trial, tmp
     assert [event["node"] for event in running.events("exited") if not event["expected"]] == ["one-1"]
 
 
-@pytest.mark.core("always")
 @pytest.mark.parametrize("policy", ["no", "always"])
 def test_a_node_exit_right_after_a_restart_counts_as_a_crash_with_a_custom_up_command(
     docker, trial, tmp_path, policy
@@ -162,7 +161,6 @@ def test_a_restart_policy_does_not_hide_a_crash(docker, trial, tmp_path, fault):
     assert {row["program"] for row in running.events("programs")[0]["programs"]} == {GOOD, FAULTY}
 
 
-@pytest.mark.core
 def test_a_crash_during_the_deployment_makes_the_run_inconclusive(docker, trial, tmp_path):
     """The node fails on its first start, and has recovered when Compose returns."""
     script = f"[ -f /anonymous/failed ] || {{ : > /anonymous/failed; exit 7; }}; {SERVICE['command'][2]}"

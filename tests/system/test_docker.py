@@ -110,7 +110,6 @@ def test_the_shipped_scenario_holds(network, run):
     assert ended.code == 0, ended
 
 
-@pytest.mark.core
 def test_container_replaced_during_a_partition_is_partitioned_again(chain, file, trial):
     """The partition is long enough for a busy host. The chain must then recover with the new container."""
     path = file(

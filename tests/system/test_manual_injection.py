@@ -214,7 +214,6 @@ def test_kept_network_does_not_resume_the_timeline_of_an_aborted_run(trial, scen
     assert not [e for e in live.events("paused") if e["node"] == "n1"]
 
 
-@pytest.mark.core("run-steady")
 @pytest.mark.parametrize("event_name", ["steady", "heal"])
 @pytest.mark.parametrize("command", ["up", "run"])
 def test_fault_injected_while_the_run_ends_lasts_its_full_duration(trial, scenario, command, event_name):

@@ -109,7 +109,6 @@ def test_run_judge_and_explain_commands_load_plugins(project):
     assert "Minimum number of peers." in explained
 
 
-@pytest.mark.core
 def test_a_gate_can_forbid_violations_of_custom_predicates(project):
     options = ["--out", str(project / "runs"), "--allow-exec", "--json"]
     done = seatrial("gate", str(project / "gate.yaml"), *options, within_s=300)

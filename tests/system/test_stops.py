@@ -61,7 +61,6 @@ def test_a_program_under_a_wrapper_finishes_its_stop_although_the_kill_ends_firs
     assert [(fault["effective"], fault["healed"]) for fault in verdict["faults"]] == [(None, True)]
 
 
-@pytest.mark.core
 @pytest.mark.root
 @pytest.mark.timeout(900)
 @needs("etcd")

@@ -12,6 +12,7 @@ from runner.judge.judge import judge
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
+from tests.ci.marks import full_except
 from tests.truth.matrix import situations
 from tests.truth.matrix.cells import HELD, VIOLATED, Cell, cell, matrix
 from tests.truth.matrix.duties import STATES
@@ -71,7 +72,7 @@ def test_simulated_faults_are_verified_and_healed(name):
     assert judge(*simulate_world([healthy])).verdict == "held"
 
 
-@pytest.mark.parametrize("topic", TOPICS)
+@pytest.mark.parametrize("topic", full_except(TOPICS, "chain"))
 def test_sampled_cells_get_the_verdict_that_the_manual_promises(topic):
     assert failures(sample(topic)) == ([], [])
 
@@ -93,6 +94,7 @@ def test_a_failover_time_has_the_exemptions_of_its_verdict(name, checks):
         assert result.recovery_s < result.within_s
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("pairs", [gap_pairs, equivalent_pairs])
 def test_sampled_pairs_of_cells_have_their_property(pairs):
     assert failures((), sorted(pairs(), key=rank)[:10]) == ([], [])

@@ -7,6 +7,7 @@ import pytest
 
 from runner.judge.judge import judge
 from runner.reports.digest import wording
+from tests.ci.marks import full_except
 from tests.truth.phrases.recording import events_of, journal_of, scenario_of
 from tests.truth.phrases.world import DEFECTS, LIMIT_S, Script
 
@@ -34,7 +35,9 @@ def test_the_ground_truth_knows_every_phrase():
 
 
 @pytest.mark.parametrize(
-    "seed", range(ROUNDS * len(DEFECTS)), ids=lambda seed: f"{seed} {Script.of(seed).defect}"
+    "seed",
+    full_except(range(ROUNDS * len(DEFECTS)), *range(len(DEFECTS))),
+    ids=lambda seed: f"{seed} {Script.of(seed).defect}",
 )
 def test_a_held_verdict_says_nothing_untrue(seed):
     script = Script.of(seed)

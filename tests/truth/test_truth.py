@@ -109,7 +109,7 @@ def assert_clean(tally):
     assert not tally.failures, "\n".join(map(str, tally.failures))
 
 
-@pytest.mark.parametrize("first", [0, 100])
+@pytest.mark.parametrize("first", [0, full(100)])
 def test_verdicts_agree_with_the_simulations_ground_truth(first):
     tally = run_seeds(range(first, first + 100))
     assert_clean(tally)

@@ -19,5 +19,6 @@ def test_randomly_crashed_and_resumed_sweep_loses_no_trial_and_never_succeeds_wi
     assert {sampled(tmp_path, seed, SweepHistory) for seed in range(40)} >= {0, 4}
 
 
+@pytest.mark.full
 def test_randomly_crashed_and_resumed_search_loses_no_trial_and_never_succeeds_without_evidence(tmp_path):
     assert {sampled(tmp_path, seed, SearchHistory) for seed in range(120)} >= {0, 1, 4}

@@ -12,6 +12,7 @@ from runner.plan.planner import make
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
 from runner.scenario import load
 from tests.builders.ethereum import CL, EL, END, FIRST_SLOT, GROUPS, START, Devnet, slot_at
+from tests.ci.marks import full
 
 pytestmark = pytest.mark.long
 
@@ -47,7 +48,7 @@ def stuck(nodes, at=START):
     return lambda node, t: min(t, at) if node in nodes else t
 
 
-@pytest.mark.parametrize("participants", [True, False])
+@pytest.mark.parametrize("participants", [True, full(False)])
 def test_all_expectations_hold_on_a_healthy_network_with_two_layers(participants):
     expect = [*({**AFTER, "that": that} for that in HEALTHY), *({"always": that} for that in SAFE)]
     verdict = Devnet(participants=participants).judged(
@@ -61,13 +62,13 @@ def test_all_expectations_hold_on_a_healthy_network_with_two_layers(participants
     ("that", "nodes"),
     [
         ({"progress": "height"}, EL),
-        ({"progress": "height"}, CL),
+        full({"progress": "height"}, CL),
         ({"agree": "head"}, ["el2"]),
-        ("lag <= 2", ["el2"]),
+        full("lag <= 2", ["el2"]),
         ("lag <= 2", ["cl2"]),
-        ({"agree": {"fact": "head", "of": "el2"}}, ["el2"]),
+        full({"agree": {"fact": "head", "of": "el2"}}, ["el2"]),
         ("fresh_final", ["el2"]),
-        ("fresh_final", ["cl2"]),
+        full("fresh_final", ["cl2"]),
     ],
 )
 def test_a_halt_in_only_one_layer_is_a_violation(that, nodes):
@@ -81,7 +82,7 @@ def test_required_node_count_of_a_fact_condition_includes_nodes_of_all_layers():
 
 
 @pytest.mark.parametrize(
-    ("share", "result"), [("80%", "held"), ("87%", "held"), (7, "held"), ("90%", "violated")]
+    ("share", "result"), [full("80%", "held"), full("87%", "held"), full(7, "held"), ("90%", "violated")]
 )
 def test_required_node_count_of_a_progress_condition_includes_nodes_of_all_layers(share, result):
     devnet = Devnet(head_at=stuck(["el2"]), final_at=stuck(["el2"]))
@@ -102,7 +103,7 @@ def test_where_selector_computes_lag_within_each_layer():
     assert Devnet().result(**AFTER, that={"is": "synced", "where": "lag <= 2", "share": 8}) == "held"
 
 
-@pytest.mark.parametrize("layer", [EL, CL])
+@pytest.mark.parametrize("layer", [full(EL), CL])
 @pytest.mark.parametrize("that", ["connected", {"connected": {"graph": "peers"}}, "components == 1"])
 def test_split_in_one_layer_violates_connectivity_even_if_the_other_layer_is_connected(layer, that):
     def peers(node, t):
@@ -130,7 +131,7 @@ def test_isolated_predicate_holds_for_a_client_connected_only_to_clients_of_its_
     assert Devnet(peers=peers).result(**AFTER, that={"isolated": {"of": "cl1"}}) == "held"
 
 
-@pytest.mark.parametrize("node", ["el2", "cl2"])
+@pytest.mark.parametrize("node", [full("el2"), "cl2"])
 @pytest.mark.parametrize("that", SAFE)
 def test_rewriting_a_finalized_block_is_a_violation_in_either_layer(node, that):
     devnet = Devnet(
@@ -156,7 +157,7 @@ def test_beacon_node_that_resumes_from_an_older_head_does_not_violate_never_back
     assert Devnet(head_at=replaying).result(always={"never_back": "finalized"}) == "held"
 
 
-@pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
+@pytest.mark.parametrize("that", [{"never_back": "finalized"}, full("prefix_intact")])
 def test_finality_rollback_violates_never_back_and_prefix_intact(that):
     def final_at(node, t):
         return 0 if node == "cl1" and END <= t < END + 8 else t
@@ -164,7 +165,7 @@ def test_finality_rollback_violates_never_back_and_prefix_intact(that):
     assert Devnet(final_at=final_at).result(always=that) == "violated"
 
 
-@pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
+@pytest.mark.parametrize("that", [{"never_back": "finalized"}, full("prefix_intact")])
 @pytest.mark.parametrize(("stored", "result"), [(False, "held"), (True, "violated")])
 def test_finality_rollback_after_a_kill_is_excused_only_if_the_lost_finality_was_not_yet_in_a_block(
     that, stored, result
@@ -179,7 +180,7 @@ def test_finality_rollback_after_a_kill_is_excused_only_if_the_lost_finality_was
     assert devnet.result(always=that) == result
 
 
-@pytest.mark.parametrize(("halts", "result"), [(False, "held"), (True, "violated")])
+@pytest.mark.parametrize(("halts", "result"), [full(False, "held"), (True, "violated")])
 def test_fresh_finality_check_matches_an_epoch_checkpoint_to_a_block_by_hash(halts, result):
     checkpoint = {
         "http": "/eth/v1/beacon/states/head/finality_checkpoints",
@@ -196,7 +197,7 @@ def test_fresh_finality_check_matches_an_epoch_checkpoint_to_a_block_by_hash(hal
     assert devnet.result(**AFTER, that={"fresh_final": {"of": "cl"}}) == result
 
 
-@pytest.mark.parametrize(("forks", "result"), [(False, "held"), (True, "violated")])
+@pytest.mark.parametrize(("forks", "result"), [full(False, "held"), (True, "violated")])
 def test_nodes_without_a_declared_layer_are_compared_with_nodes_that_use_a_preset(forks, result):
     groups = {"el": GROUPS["el"], "cl": {"observe": "beacon"}, "own": {"observe": CUSTOM}}
     devnet = Devnet(
@@ -222,7 +223,7 @@ def test_result_is_unknown_if_only_clients_that_lack_the_fact_are_targeted():
     assert Devnet().result(**AFTER, that={"is": "synced", "of": "vc"}) == "unknown"
 
 
-@pytest.mark.parametrize(("of", "result"), [(["vc3", "el1"], "unknown"), (["vc3", "el3"], "held")])
+@pytest.mark.parametrize(("of", "result"), [(["vc3", "el1"], "unknown"), full(["vc3", "el3"], "held")])
 def test_selected_client_that_lacks_a_fact_is_skipped_only_if_its_partner_client_is_also_selected(of, result):
     assert Devnet().result(**AFTER, that={"progress": {"fact": "height", "of": of}}) == result
 
@@ -247,7 +248,7 @@ def halves(journal):
     journal.split(START, 70.0, sides, "fault")
 
 
-@pytest.mark.parametrize(("missed", "result"), [(9, "held"), (20, "violated")])
+@pytest.mark.parametrize(("missed", "result"), [full(9, "held"), (20, "violated")])
 def test_progress_predicate_tolerates_slots_missed_by_proposers_on_the_other_side_of_a_partition(
     missed, result
 ):
@@ -263,13 +264,14 @@ def test_progress_allows_no_missed_slots_while_all_proposers_are_connected():
     assert devnet.result(during="fault", that=that) == "violated"
 
 
-@pytest.mark.parametrize(("stalls", "result"), [(True, "held"), (False, "violated")])
+@pytest.mark.parametrize(("stalls", "result"), [full(True, "held"), (False, "violated")])
 def test_stalled_predicate_decides_within_two_epochs_whether_finality_has_stalled(stalls, result):
     devnet = Devnet(final_at=stuck(CL if stalls else ()))
     that = {"stalled": {"fact": "finalized", "of": "cl", "interval": "1 epoch"}}
     assert devnet.result(during="fault", that=that) == result
 
 
+@pytest.mark.full
 def test_halt_of_each_layer_needs_its_own_check():
     devnet = Devnet()
     verdict = devnet.judged({"always": {"progress": {"fact": "height", "of": "el", "interval": "1 slot"}}})
@@ -277,6 +279,7 @@ def test_halt_of_each_layer_needs_its_own_check():
     assert spot.nodes == tuple(CL)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(
     ("defect", "that"), [("fork", {"no_conflict": "head"}), ("lost_connections", "connected")]
 )

@@ -6,7 +6,7 @@ import pytest
 
 from runner.predicates.chain.proposals import ASSUMED_RANGES
 from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, owner, slot_at
-from tests.ci.marks import full_except
+from tests.ci.marks import full, full_except
 
 pytestmark = pytest.mark.long
 
@@ -27,7 +27,7 @@ def halted(nodes, at):
     return lambda node, t: min(t, at) if node in nodes else t
 
 
-@pytest.mark.parametrize("participants", [True, False])
+@pytest.mark.parametrize("participants", [True, full(False)])
 def test_proposal_and_layer_checks_hold_on_a_healthy_network(participants):
     checks = [missed(0), "proposed", *(["layers_agree"] if participants else [])]
     checks.append({"is": "slashed == 0", "of": "cl"})
@@ -38,7 +38,7 @@ def test_proposal_and_layer_checks_hold_on_a_healthy_network(participants):
 
 
 @pytest.mark.parametrize(
-    ("at_most", "result"), [(3, "held"), (2, "violated"), ("38%", "held"), ("37%", "violated")]
+    ("at_most", "result"), [full(3, "held"), (2, "violated"), full("38%", "held"), ("37%", "violated")]
 )
 def test_missed_slots_predicate_is_violated_only_above_its_count_or_percentage_limit(at_most, result):
     empty = {slot_at(30), slot_at(32), slot_at(44), slot_at(62)}
@@ -55,7 +55,7 @@ def test_slot_counts_as_missed_if_a_reorg_removes_its_block():
     assert devnet.result(always=missed(0)) == "violated"
 
 
-@pytest.mark.parametrize(("until", "result"), [(END, "held"), (1000.0, "violated")])
+@pytest.mark.parametrize(("until", "result"), [full(END, "held"), (1000.0, "violated")])
 def test_slots_missed_before_a_fault_ends_do_not_count_against_recovery(until, result):
     assert Devnet(filled=without(2, until=until)).result(**AFTER, that=missed(0)) == result
 
@@ -70,7 +70,7 @@ def test_missed_slots_predicate_is_unknown_if_its_period_is_longer_than_the_wind
     assert Devnet().result(during="fault", that=missed(0, "3 epochs")) == "unknown"
 
 
-@pytest.mark.parametrize("participant", [1, 4])
+@pytest.mark.parametrize("participant", [1, full(4)])
 def test_proposed_predicate_is_violated_if_a_participant_stops_proposing(participant):
     devnet = Devnet(filled=without(participant))
     assert devnet.result(**AFTER, that="proposed") == "violated"
@@ -88,7 +88,7 @@ def test_proposed_predicate_is_unknown_if_a_participant_had_no_proposal_slot():
     assert Devnet(until=50.0).result(after="fault", within="2s", hold="1s", that="proposed") == "unknown"
 
 
-@pytest.mark.parametrize("validators", [[2, 2, 2, 2], [8, 8]])
+@pytest.mark.parametrize("validators", [[2, 2, 2, 2], full([8, 8])])
 def test_proposed_predicate_is_unknown_if_the_declared_validator_counts_are_wrong(validators):
     assert Devnet().result(**AFTER, that={"proposed": {"validators": validators}}) == "unknown"
 
@@ -104,7 +104,7 @@ def test_proposed_predicate_has_a_caveat_if_it_assumes_who_owns_the_validators()
     assert (found.verdict, ASSUMED_RANGES in found.caveats) == ("held", True)
 
 
-@pytest.mark.parametrize("nodes", [["el2"], EL, ["cl2"]])
+@pytest.mark.parametrize("nodes", [["el2"], full(EL), full(["cl2"])])
 def test_layers_disagree_if_one_of_them_halts(nodes):
     devnet = Devnet(head_at=halted(nodes, START), final_at=halted(nodes, START))
     assert devnet.result(**AFTER, that="layers_agree") == "violated"
@@ -115,13 +115,13 @@ def test_layers_disagree_if_execution_and_consensus_clients_follow_different_cha
     assert devnet.result(**AFTER, that="layers_agree") == "violated"
 
 
-@pytest.mark.parametrize(("lag", "result"), [(1, "held"), (0, "violated")])
+@pytest.mark.parametrize(("lag", "result"), [full(1, "held"), (0, "violated")])
 def test_layers_agree_predicate_lets_the_execution_client_lag_by_the_configured_amount(lag, result):
     devnet = Devnet(head_at=lambda node, t: t - 2 * (node in EL))
     assert devnet.result(**AFTER, that={"layers_agree": {"lag": lag}}) == result
 
 
-@pytest.mark.parametrize("node", ["el2", "cl2"])
+@pytest.mark.parametrize("node", ["el2", full("cl2")])
 def test_a_client_that_never_responds_after_its_restart_does_not_count_as_agreeing(node):
     devnet = Devnet(
         fault=lambda journal: journal.kill(START, END, [node], "fault"),
@@ -130,7 +130,7 @@ def test_a_client_that_never_responds_after_its_restart_does_not_count_as_agreei
     assert devnet.result(**AFTER, that="layers_agree") == "violated"
 
 
-@pytest.mark.parametrize(("share", "result"), [(3, "held"), (4, "violated")])
+@pytest.mark.parametrize(("share", "result"), [full(3, "held"), (4, "violated")])
 def test_layer_agreement_counts_participants_towards_its_required_node_count(share, result):
     devnet = Devnet(head_at=halted(["el3"], START), final_at=halted(["el3"], START))
     assert devnet.result(**AFTER, that={"layers_agree": {"share": share}}) == result
@@ -173,7 +173,7 @@ def test_proposal_verdicts_never_contradict_the_ground_truth_of_a_random_chain(s
         assert found.verdict in ("held" if truth[found.name] else "violated", hidden and "unknown"), found
 
 
-@pytest.mark.parametrize(("idle", "result"), [(3, "held"), (2, "violated")])
+@pytest.mark.parametrize(("idle", "result"), [full(3, "held"), (2, "violated")])
 def test_only_the_participant_without_its_execution_client_owes_no_proposal(idle, result):
     devnet = Devnet(
         filled=without(idle, until=END),

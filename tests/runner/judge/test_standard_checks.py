@@ -9,6 +9,7 @@ from runner.scenario.checks.waivers import waivers_of
 from tests.builders import journals
 from tests.builders.journals import Journal, World, names
 from tests.builders.workload_events import Load
+from tests.ci.marks import full
 
 pytestmark = pytest.mark.long
 
@@ -151,7 +152,7 @@ def test_the_nodes_of_an_idle_chain_must_end_at_the_same_height(ahead, outcome):
     assert verdict.verdict == outcome, verdict.reasons
 
 
-@pytest.mark.parametrize("rate", [1, 2, 20])
+@pytest.mark.parametrize("rate", [1, full(2), full(20)])
 @pytest.mark.parametrize(("refuses_from", "outcome"), [(100, "held"), (35, "violated")])
 def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_from, outcome):
     def answer(node, due):

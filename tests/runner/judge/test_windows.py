@@ -485,6 +485,7 @@ def test_judging_the_same_journal_gives_the_same_bytes_in_any_process():
     assert "packets passed n1→n3, n1→n4, n2→n3" in texts.pop()
 
 
+@pytest.mark.full
 def test_malformed_event_raises_a_journal_error_with_its_index():
     events = Journal(split_world(10, 20), until=30).split(10, 20, SIDES).events()
     errors = []

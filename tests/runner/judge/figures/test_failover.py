@@ -90,6 +90,7 @@ def test_there_is_no_failover_time_without_a_grace_period_or_anything_to_await(c
     assert (result.verdict, result.recovery_s, result.is_timed) == ("held", None, False)
 
 
+@pytest.mark.full
 @pytest.mark.long
 @pytest.mark.parametrize("every_s", [0.01, 0.1, 0.5, 2.0])
 @pytest.mark.parametrize("phase", ["during", "after"])

@@ -7,6 +7,7 @@ import pytest
 from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, chain, names
+from tests.ci.marks import full
 from tests.runner.judge.standard.test_first_try import QUERY
 
 pytestmark = pytest.mark.long
@@ -47,7 +48,7 @@ def verdicts(seed, behaviour):
     return results["no rollback"], results["own"]
 
 
-@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("seed", [0, full(1)])
 @pytest.mark.parametrize(
     ("behaviour", "expected"),
     [
