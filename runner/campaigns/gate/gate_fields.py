@@ -27,7 +27,7 @@ def _parse_held(value: Any) -> Fraction:
         return Fraction(match[1]) / 100
     raise problem(
         "held",
-        "invalid 'held' threshold {v}: expected a ratio (19 of 20) or a percentage (95%)",
+        "invalid 'held' threshold {v}: expected a ratio (19 of 20) or a percentage (95%) above zero",
         v=format_value(value),
     )
 
