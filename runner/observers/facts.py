@@ -94,7 +94,14 @@ def read(
     gave_something = extracted.facts or extracted.why or extracted.wall_s is not None or extracted.since
     if facts and not gave_something:
         extracted.why = _no_facts_message(document, facts)
-    return Reading(extracted.facts, extracted.points, extracted.wall_s, extracted.since, extracted.why)
+    return Reading(
+        extracted.facts,
+        extracted.points,
+        extracted.wall_s,
+        extracted.since,
+        extracted.why,
+        blockless=extracted.blockless,
+    )
 
 
 def derived_observer(facts: Mapping[str, Any]) -> Observer:
@@ -127,6 +134,7 @@ class _ExtractedFacts:
         """``…_age`` fact → the time from which the age counts."""
         self.why = ""
         """The first problem with the response."""
+        self.blockless: tuple[str, ...] = ()
 
 
 def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, height: int | None) -> None:
@@ -140,6 +148,8 @@ def _extract(extracted: _ExtractedFacts, name: str, spec: Any, document: Any, he
         point = _extract_point(document, spec, height)
         if point is not None:
             extracted.facts[name] = point
+        elif str(find(document, spec[0], height)) in ("0", "0x0"):
+            extracted.blockless += (name,)
     elif isinstance(spec, Mapping) and "each" in spec:
         points = _extract_points(document, spec, height)
         if points:

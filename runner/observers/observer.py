@@ -49,6 +49,8 @@ class Reading:
     why: str = ""
     error: str = ""
     """The message of an error that the response carried."""
+    blockless: tuple[str, ...] = ()
+    """The points for which the node reported height 0 and no hash."""
 
 
 @dataclass(frozen=True)
@@ -105,7 +107,13 @@ class Observer:
             # The facts are unchanged and already bounded. Take only the node's clock (``wall_s``), the times
             # from which age facts count (``since``) and the error from the new response.
             return Reading(
-                before.facts, before.points, _bounded_wall_s(parsed), parsed.since, before.why, parsed.error
+                before.facts,
+                before.points,
+                _bounded_wall_s(parsed),
+                parsed.since,
+                before.why,
+                parsed.error,
+                parsed.blockless,
             )
         except InvalidResponse:
             raise
@@ -161,6 +169,7 @@ def _bounded_reading(reading: Reading) -> Reading:
         since=reading.since,
         why=why[:MAX_TEXT_LENGTH],
         error=reading.error,
+        blockless=reading.blockless,
     )
 
 

@@ -133,13 +133,13 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
         # Prefix a fact whose name collides with a fixed column.
         column = f"fact:{name}" if name in (*KEY_COLUMNS, RESPONDS) else name
         # A block is a (height, hash) pair, which ``is_point`` recognises.
-        holds_blocks = any(values) and all(value is None or is_point(value) for value in values)
+        holds_blocks = any(values) and all(value in (None, 0) or is_point(value) for value in values)
         if not holds_blocks:
             columns[column] = values
             continue
-        columns[column] = [None if block is None else block[0] for block in values]
+        columns[column] = [block[0] if block else block for block in values]
         if name not in derived:
             # Use a colon if another fact already has the name ``NAME_hash``.
             hash_column = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
-            columns[hash_column] = [None if block is None else block[1] for block in values]
+            columns[hash_column] = [block[1] if block else None for block in values]
     return columns

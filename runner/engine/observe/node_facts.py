@@ -83,6 +83,7 @@ class QueryState:
     """Number of consecutive samples without a response."""
     _read: _ParsedResponse | None = None
     """The last parsed response."""
+    _ever_reported: set[str] = field(default_factory=set, kw_only=True)
 
     def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
         """Update this query from the sample at ``t``, and return whether there is anything to journal.
@@ -249,6 +250,10 @@ class QueryState:
             else:
                 self._absent = outcome is True
             facts = self._record_history(facts)
+        elif not self.definition.is_by_height:
+            # Height 0 without a hash is no value on a new chain. After a block, it is a fall.
+            self._ever_reported.update(facts)
+            facts |= {name: 0 for name in reading.blockless if name in self._ever_reported}
         self._set_status(True, reading.why, facts)
 
     def _suppress_clock_jitter(self, new_facts: dict[str, Any]) -> None:

@@ -150,6 +150,8 @@ class Agree(NodePredicate, name="agree", short="fact"):
         value = view.fact(node, self.fact)
         if value is None:
             return None, view.lacks(node, self.fact)
+        if value == 0 and self.fact in view.memory.ledgers:
+            return None, (Observed.GAP, NO_HASH.format(self.fact))
         if self.per is None or is_point(value):
             return value, None
         height = view.fact(node, self.per)

@@ -91,3 +91,12 @@ def test_signal_cuts_the_final_audit_short_and_the_heal_still_runs(monkeypatch, 
         assert run.end()[0] == "plan"
         assert len(run.hosts.of("fetch")) == 1
         assert [e["event"] for e in run.written if e["event"] in ("audit", "heal")] == ["audit", "heal"]
+
+
+@pytest.mark.parametrize("fact", ["finalized", "head"])
+def test_height_0_without_a_hash_is_a_value_only_after_a_block(fact):
+    chains = PolledChains(
+        lambda node, height, t: "h" * height, lambda node, t: 3 if 2 < t < 4 else 0, fact=fact
+    ).run(6)
+    reports = (event["nodes"].get("n1", {}).get("facts", {}) for event in chains.events)
+    assert [one[fact] for one in reports if fact in one] == [[3, "hhh"], 0]
