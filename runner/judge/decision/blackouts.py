@@ -31,6 +31,8 @@ class Blackout(NamedTuple):
     restarted: float
     end: float
     is_graceful: bool
+    final: float | None = None
+    """The height that all nodes had finalized, if exactly those blocks must survive."""
 
     @property
     def height(self) -> float:
@@ -41,6 +43,8 @@ class Blackout(NamedTuple):
     def owed(self) -> float:
         """The height up to which the blocks must survive."""
         graceful = self.height - TIP
+        if self.final is not None:
+            return min(graceful, self.final)
         return graceful if self.is_graceful else min(graceful, max(TIP, WHOLE_CHAIN * self.height) + 1)
 
     @property
@@ -109,6 +113,19 @@ def blackouts(view: View) -> Iterator[Blackout]:
             is_excused = Spans(view.memory.disk_faults).overlapping(start, restarted)
             if heights and start >= view.since - view.sample_s and blackout.owed > 0 and not is_excused:
                 yield blackout
+
+
+def masked_blackouts(view: View, fact: str) -> Iterator[Blackout]:
+    """Yield the blackouts after which no node reported ``fact`` while it was below its former final block."""
+    for one in blackouts(view):
+        finality = {node: own for node, own in one.memory.series(fact).items() if node in one.heights}
+        final = min(filter(None, (own.before(one.start) for own in finality.values())), default=0.0)
+        if final and not any(
+            height < final and own.at(t) is not None
+            for node, own in finality.items()
+            for t, height in _reports(one.heights[node], one.start, one.end)
+        ):
+            yield one._replace(final=final)
 
 
 def is_steady(view: View) -> bool:

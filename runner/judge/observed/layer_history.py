@@ -20,6 +20,7 @@ _OWN = frozenset(
             "_until",
             "_highest",
             "_pairs",
+            "_strays",
             "decreases",
             "by_layer",
         ),

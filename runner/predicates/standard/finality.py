@@ -2,28 +2,38 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from math import inf, nextafter
 
 from faults.fields import DurationField
 from runner.judge.decision import after_fault
-from runner.judge.decision.blackouts import blackouts
+from runner.judge.decision.blackouts import blackouts, masked_blackouts
 from runner.judge.decision.succession import Succession
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
 from runner.judge.findings.share import names
 from runner.judge.observed.fact_history import Decrease
 from runner.predicates.chain.chain_safety import NeverBack
+from runner.records.standard_checks import NotChecked
 
 
 class RegainsFinality(NeverBack):
     """``never_back`` that lets a killed node with ``volatile_finality`` start low, if its blocks return."""
 
     deadline: DurationField
+    rereads: bool = True
+    """Whether a query reads final blocks by height."""
+
+    def is_clean(self, view: View) -> bool:
+        """Also check that no restart has taken the final blocks."""
+        return super().is_clean(view) and not self._lost_unreported(view)
 
     def examine(self, view: View) -> Evidence:
-        """Add a caveat that names the nodes which needed the allowance."""
+        """Add the losses that only heights show, and a caveat on the nodes which needed the allowance."""
         evidence = super().examine(view)
+        if not evidence.distance and (lost := self._lost_unreported(view)):
+            return replace(evidence, nodes={**(evidence.nodes or {}), **lost}, distance=float(len(lost)))
         resumed = sorted({node for node, (outcome, _) in self._replays(view) if outcome is Observed.MATCH})
         text = f"{names(resumed)} resumed from an older final block after a kill, and caught up"
         return replace(evidence, caveats=(*evidence.caveats, text)) if resumed else evidence
@@ -31,6 +41,23 @@ class RegainsFinality(NeverBack):
     def unchecked(self, view: View) -> dict[str, NodeEvidence]:
         """Return the nodes that have yet to regain their blocks."""
         return {node: one for node, one in self._replays(view) if one[0] is not Observed.MATCH}
+
+    def omissions(self, view: View) -> Iterator[NotChecked]:
+        """Nodes that are silent until a new chain has outgrown the old one show no rollback."""
+        if not self.rereads and any(blackouts(view)):
+            reason = "all nodes restarted, and no query by $height reads 'finalized' again"
+            yield NotChecked("older final blocks", reason, "left_out")
+
+    def _lost_unreported(self, view: View) -> dict[str, NodeEvidence]:
+        """Return the nodes that lost the chain together, even if they reported no lower final block."""
+        if self.rereads or not view.memory.decreases.get("height"):
+            return {}
+        for one in masked_blackouts(view, self.fact):
+            if loss := one.loss(self.deadline.seconds(view.units)):
+                text = f"lost final blocks in the restart at {view.at(one.start)}: {loss}"
+                targets = (node for node in view.ran(self, self.fact) if node in one.heights)
+                return dict.fromkeys(targets, (Observed.MISMATCH, text))
+        return {}
 
     def _rollback(self, view: View, decrease: Decrease) -> str:
         if (replay := self._replay(view, decrease)) is None:

@@ -500,3 +500,10 @@ def points_by_height(network: Network) -> set[str]:
     """Return the facts whose older blocks some query can read."""
     queries = (query for group in network.groups for query in queries_of(network, group))
     return set(points_in([query for query in queries if QUERIED_HEIGHT in repr(query)]))
+
+
+def rereads_finality(network: Network) -> bool:
+    """Return whether final blocks can be read again, in any unit, by a query or a built-in observer."""
+    used = {query.use for group in network.groups for query in queries_of(network, group) if query.use}
+    built_in = {fact for name in used for one in _builtin_observers()[name].by_height for fact in one.points}
+    return any(fact.partition("_")[0] == "finalized" for fact in built_in | points_by_height(network))

@@ -14,7 +14,7 @@ from runner.predicates.standard.recovery import KeepsUp
 from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.waivers import waivers_of
 from runner.scenario.model import Named, Network, Observe, Scenario
-from runner.scenario.observers.observe import facts_of, points_in
+from runner.scenario.observers.observe import facts_of, points_in, rereads_finality
 from runner.scenario.standard.conditions import (
     Condition,
     declared_facts,
@@ -91,7 +91,8 @@ def no_conflict(scenario: Scenario) -> Iterator[Condition]:
 def never_back(scenario: Scenario) -> Iterator[Condition]:
     """Watch ``finalized``, or else a durable ``height``."""
     deadline = Duration(deadline_of(scenario).seconds)
-    yield from on_fact(scenario, RegainsFinality, "finalized", deadline=deadline)
+    rereads = rereads_finality(scenario.network)
+    yield from on_fact(scenario, RegainsFinality, "finalized", deadline=deadline, rereads=rereads)
     yield from on_fact(scenario, NeverBack, "height", _durable_facts)
 
 
