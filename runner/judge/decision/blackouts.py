@@ -31,8 +31,6 @@ class Blackout(NamedTuple):
     restarted: float
     end: float
     is_graceful: bool
-    final: float | None = None
-    """The height that all nodes had finalized, if exactly those blocks must survive."""
 
     @property
     def height(self) -> float:
@@ -43,8 +41,6 @@ class Blackout(NamedTuple):
     def owed(self) -> float:
         """The height up to which the blocks must survive."""
         graceful = self.height - TIP
-        if self.final is not None:
-            return min(graceful, self.final)
         return graceful if self.is_graceful else min(graceful, max(TIP, WHOLE_CHAIN * self.height) + 1)
 
     @property
@@ -59,47 +55,59 @@ class Blackout(NamedTuple):
         """
         heights, start, end = {id(one): one for one in self.heights.values()}.values(), self.start, self.end
         falls = [
-            next((pair for pair in _reports(one, start, end) if pair[1] < self.owed), None) for one in heights
+            next((pair for pair in reports_in(one, start, end) if pair[1] < self.owed), None)
+            for one in heights
         ]
-        replaced = self._replaced()
+        replaced = min(self.replaced(), default=inf)
         if None in falls:
             is_lost = replaced <= self.owed
             return f"the nodes replaced block {replaced:.15g} of {self.height:.15g}" if is_lost else ""
         fell_at, low = map(max, zip(*filter(None, falls), strict=True))
-        again = {value for one in heights for _, value in _reports(one, fell_at, end)}
+        again = {value for one in heights for _, value in reports_in(one, fell_at, end)}
         text = f"every node fell from height {self.height:.15g} to at most {low:.15g}"
-        known = {value for one in heights for _, value in _reports(one, -inf, start)}
+        known = {value for one in heights for _, value in reports_in(one, -inf, start)}
         compared = [one for one in known & again if low < one <= self.height - TIP]
         if replaced <= min(compared, default=self.owed) or replaced <= self.owed:
             return f"{text}, and made other blocks"
         is_overdue, top = end > self.restarted + deadline_s, min(self.height, max(again))
         if not (is_overdue or top == self.height):
             return ""
-        grew_s = _reached(heights, top, -inf, start) - _reached(heights, low + 1, -inf, start)
+        grew_s = reached_at(heights, top, -inf, start) - reached_at(heights, low + 1, -inf, start)
         if low + 1 < min(known):  # these blocks were made before the run
             interval = self.memory.interval("height")
             grew_s = (top - low - 1) * interval.unit_s if interval else 0.0
-        regrew_s = _reached(heights, top, fell_at, end) - _reached(heights, low + 1, fell_at, end)
+        regrew_s = reached_at(heights, top, fell_at, end) - reached_at(heights, low + 1, fell_at, end)
         is_remade = REPLAY_SPEED * regrew_s > grew_s > 0
         if compared and self.memory.ledgers.get("head"):  # a hash may depend on little but the height
             return text if is_remade and regrew_s < REPLAY_SPEED * grew_s else ""
         return text if is_remade or (not self.is_back and (top == low or grew_s <= 0)) else ""
 
-    def _replaced(self) -> float:
-        """Return the lowest height at which most nodes had one block before, and have another now."""
-        if not (ledger := self.memory.ledgers.get("head")):
-            return inf
-        ledger.flush()
-        for height in sorted(ledger.forked):
+    @property
+    def confirmed(self) -> float:
+        """The highest block that was a head before and afterwards. Its hash covers all lower ones."""
+        ledger, heads = self.memory.ledgers.get("head"), self.memory.series("head").values()
+        before = {height for one in heads for _, height in reports_in(one, -inf, self.start)}
+        after: set[float] = set()
+        for one in heads:
+            if later := [height for _, height in reports_in(one, self.start, self.end)]:
+                after.update(later[later.index(min(later)) :])  # a node may drop its chain only later
+        return max((before & after).difference(ledger.forked), default=0.0) if ledger else 0.0
+
+    def replaced(self) -> list[float]:
+        """Return the heights at which most nodes had a block that was no orphan, and have another now."""
+        if not ((ledger := self.memory.ledgers.get("head")) and ledger.forked):
+            return []
+        heights, confirmed = [], self.confirmed
+        for height in (one for one in ledger.forked if one > confirmed):
             common = (by for by in ledger.reports[height].values() if 2 * len(by) > len(self.heights))
             seen = [min(by.values()) for by in common]
             if any(t <= self.start for t in seen) and any(self.start < t <= self.end for t in seen):
-                return float(height)
-        return inf
+                heights.append(float(height))
+        return heights
 
 
-def blackouts(view: View) -> Iterator[Blackout]:
-    """Yield the window's restarts of all nodes that report a height, unless a fault hit their disks."""
+def blackouts(view: View, *, with_disk_faults: bool = False) -> Iterator[Blackout]:
+    """Yield the window's restarts of all nodes that report a height."""
     stops, now = view.memory.processes.graceful_stops, view.now.t
     for memory in view.memory.by_layer.values() or (view.memory,):
         series = {node: one for node, one in memory.series("height").items() if node in view.roster.members}
@@ -110,22 +118,9 @@ def blackouts(view: View) -> Iterator[Blackout]:
                 one.node for one in stops if not one.forced and start - one.limit_s <= one.began <= restarted
             }
             blackout = Blackout(memory, heights, start, restarted, end, clean >= heights.keys())
-            is_excused = Spans(view.memory.disk_faults).overlapping(start, restarted)
+            is_excused = not with_disk_faults and Spans(view.memory.disk_faults).overlapping(start, restarted)
             if heights and start >= view.since - view.sample_s and blackout.owed > 0 and not is_excused:
                 yield blackout
-
-
-def masked_blackouts(view: View, fact: str) -> Iterator[Blackout]:
-    """Yield the blackouts after which no node reported ``fact`` while it was below its former final block."""
-    for one in blackouts(view):
-        finality = {node: own for node, own in one.memory.series(fact).items() if node in one.heights}
-        final = min(filter(None, (own.before(one.start) for own in finality.values())), default=0.0)
-        if final and not any(
-            height < final and own.at(t) is not None
-            for node, own in finality.items()
-            for t, height in _reports(one.heights[node], one.start, one.end)
-        ):
-            yield one._replace(final=final)
 
 
 def is_steady(view: View) -> bool:
@@ -150,13 +145,15 @@ def _all_down(view: View, nodes: Iterable[str]) -> Spans:
     return down
 
 
-def _reports(series: Series[float], start: float, end: float) -> Iterator[tuple[float, float]]:
+def reports_in(series: Series[float], start: float, end: float) -> Iterator[tuple[float, float]]:
+    """Yield the times and values of a period's changes."""
     period = slice(bisect_left(series.times, start), bisect_right(series.times, end))
     reports = zip(series.times[period], series.values[period], strict=True)
     return ((t, value) for t, value in reports if value is not None)
 
 
-def _reached(heights: Iterable[Series[float]], height: float, start: float, end: float) -> float:
+def reached_at(heights: Iterable[Series[float]], height: float, start: float, end: float) -> float:
+    """Return when any node first had a height in a period, or else the period's end."""
     return min(
-        (t for one in heights for t, value in _reports(one, start, end) if value >= height), default=end
+        (t for one in heights for t, value in reports_in(one, start, end) if value >= height), default=end
     )

@@ -29,7 +29,7 @@ from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
 from runner.judge.observed.reorgs import Reorgs
 from runner.judge.observed.sample_changes import Change, PointGroup, SampleChanges
 from runner.judge.observed.snapshot import GraphBaseline, Point, Snapshot
-from runner.judge.observed.stray_heads import StrayHeads
+from runner.judge.observed.stray_heads import stray_heads
 from runner.judge.observed.time_series import COUNTER_SUFFIX, Column, Series
 from runner.judge.observed.visibility import Visibility, resolution_s
 from runner.workload.history import WorkloadHistories
@@ -121,7 +121,6 @@ class FactHistory:
         self.texts = ByFact[dict[str, Series[str]]](about)
         self.interval_estimators = ByFact[IntervalEstimator](about)
         self.ledgers = ByFact[Ledger](about)
-        self._strays: StrayHeads | None = None
         self.known: set[str] = set()
         """Every fact that any node has reported."""
         self.last_two_sample_times = (0.0, 0.0)
@@ -361,17 +360,14 @@ class FactHistory:
         fact = group.name
         if fact not in self.ledgers:
             self.ledgers[fact] = Ledger()
-            if not self._strays and self.ledgers.keys() >= {"head", "finalized"}:
-                self._strays = StrayHeads(self.ledgers["head"], self.ledgers["finalized"])
         points = group.points()
         if fact == "head":
             self.reorgs.record(t, group.nodes, points, group.tip)
-        elif fact == "finalized" and self._strays and group.tip:
-            points = self._strays.finalized_with(group.tip) + points
         self._record_replaced(t, fact, self.ledgers[fact].record_all(t, group.nodes, points, group.tip))
-        if fact == "head" and self._strays and self.ledgers[fact].forked:
+        if fact == "head" and "finalized" in self.ledgers and self.ledgers[fact].forked:
             settled = t - resolution_s(self.sample_s) - self.visibility.poll_interval_s(fact)
-            self._record_replaced(t, "finalized", self._strays.record(group.nodes, points, settled))
+            strays = stray_heads(group, self.ledgers[fact], self.ledgers["finalized"], settled)
+            self._record_replaced(t, "finalized", strays)
 
     def _record_replaced(self, t: float, fact: str, by_node: Iterable[tuple[str, Replaced]]) -> None:
         for node, replaced in by_node:

@@ -20,7 +20,6 @@ _OWN = frozenset(
             "_until",
             "_highest",
             "_pairs",
-            "_strays",
             "decreases",
             "by_layer",
         ),

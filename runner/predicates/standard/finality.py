@@ -8,13 +8,15 @@ from math import inf, nextafter
 
 from faults.fields import DurationField
 from runner.judge.decision import after_fault
-from runner.judge.decision.blackouts import blackouts, masked_blackouts
+from runner.judge.decision.blackouts import blackouts
+from runner.judge.decision.lost_finality import first_loss
 from runner.judge.decision.succession import Succession
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
 from runner.judge.findings.share import names
 from runner.judge.observed.fact_history import Decrease
-from runner.predicates.chain.chain_safety import NeverBack
+from runner.predicates.chain.chain_safety import NeverBack, NoConflict
+from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked
 
 
@@ -50,14 +52,10 @@ class RegainsFinality(NeverBack):
 
     def _lost_unreported(self, view: View) -> dict[str, NodeEvidence]:
         """Return the nodes that lost the chain together, even if they reported no lower final block."""
-        if self.rereads or not view.memory.decreases.get("height"):
+        if self.rereads or not (loss := first_loss(view, self.fact)):
             return {}
-        for one in masked_blackouts(view, self.fact):
-            if loss := one.loss(self.deadline.seconds(view.units)):
-                text = f"lost final blocks in the restart at {view.at(one.start)}: {loss}"
-                targets = (node for node in view.ran(self, self.fact) if node in one.heights)
-                return dict.fromkeys(targets, (Observed.MISMATCH, text))
-        return {}
+        targets = (node for node in view.ran(self, self.fact) if node in loss.blackout.heights)
+        return dict.fromkeys(targets, (Observed.MISMATCH, loss.describe(view)))
 
     def _rollback(self, view: View, decrease: Decrease) -> str:
         if (replay := self._replay(view, decrease)) is None:
@@ -107,3 +105,19 @@ class RegainsFinality(NeverBack):
                 if height <= former and sum(node in by for by in ledger.rivals(height).values()) > 1:
                     return int(height)
         return None
+
+
+class OneFinalChain(NoConflict):
+    """``no_conflict`` for final blocks that no query reads again, which a restart may replace unreported."""
+
+    def is_clean(self, view: View) -> bool:
+        """Also check that no restart has replaced the final blocks."""
+        return super().is_clean(view) and not first_loss(view, self.fact, with_disk_faults=True)
+
+    def examine(self, view: View) -> Evidence:
+        """Prefer a conflict between reported final blocks."""
+        evidence = super().examine(view)
+        if evidence.counterexample or not (loss := first_loss(view, self.fact, with_disk_faults=True)):
+            return evidence
+        cause = Cause(nodes=tuple(loss.blackout.heights), height=int(loss.final))
+        return Evidence(counterexample=f"the nodes {loss.describe(view)}", causes=(cause,))

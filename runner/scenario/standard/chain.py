@@ -9,7 +9,7 @@ from faults.fields import Duration
 from runner.predicates.chain.chain_safety import NeverBack, NoConflict
 from runner.predicates.chain.progress import Progress
 from runner.predicates.standard.chain_survival import UNTESTED, KeepsChain
-from runner.predicates.standard.finality import RegainsFinality
+from runner.predicates.standard.finality import OneFinalChain, RegainsFinality
 from runner.predicates.standard.recovery import KeepsUp
 from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.waivers import waivers_of
@@ -85,7 +85,8 @@ def _paced(derived: Derived, fact: str) -> Duration | None:
 
 def no_conflict(scenario: Scenario) -> Iterator[Condition]:
     """Compare the finalized blocks that have a hash."""
-    return on_fact(scenario, NoConflict, "finalized", points_in)
+    check = NoConflict if rereads_finality(scenario.network) else OneFinalChain
+    return on_fact(scenario, check, "finalized", points_in)
 
 
 def never_back(scenario: Scenario) -> Iterator[Condition]:

@@ -14,21 +14,28 @@ pytestmark = [pytest.mark.long, pytest.mark.parametrize("seed", [0, *map(full, r
 WITH_HASH = {"both": ("head", "finalized"), "head": ("head",), "final": ("finalized",), "neither": ()}
 
 
-def verdict(seed, behaviour, hashes="both"):
+def verdict(seed, behaviour, hashes="both", epoch=1):
     rng = Random(seed)
     step, lag, top = rng.choice(["blackout", "restart-all"]), rng.randint(4, 7), int(2 * START)
-    kept = top - lag if behaviour == "loses its tip" else rng.randint(1, 18)
-    speed = 8 if behaviour == "replays" else 2
+    kept = {"loses its tip": top - lag, "loses its tail": top - lag - 7}.get(behaviour, rng.randint(1, 18))
+    speed = 8 if behaviour in ("replays", "replays after orphans", "races ahead") else 2
 
     def facts(t, node):
         is_hit = t > HEAL and (behaviour != "one strays" or (node == "n3" and t < HEAL + 4))
         height = int(min(2 * t, kept + speed * (t - HEAL)) if is_hit else 2 * t)
+        if behaviour == "loses its tail" and is_hit:
+            height = 0 if t < HEAL + 2 else int(kept + 2 * (t - HEAL - 2))
+        if epoch > 1 and is_hit:
+            height -= height % epoch == 0  # the polls miss every checkpoint
 
         def block(at, fact):
             is_new = is_hit and not behaviour.startswith("replays") and at > kept
-            return [at, f"{at}{is_new}"] if fact in WITH_HASH[hashes] else at
+            is_orphan = "orphans" in behaviour and fact == "head" and not is_hit and kept < at <= kept + 9
+            return [at, f"{at}{is_new}{is_orphan}"] if fact in WITH_HASH[hashes] else at
 
-        final = None if is_hit and height <= top else block(max(0, height - lag), "finalized")
+        final = (
+            None if is_hit and height <= top else block(max(0, height - lag) // epoch * epoch, "finalized")
+        )
         if behaviour == "replays slowly, with its final block":
             final = block(max(0, (max(height, top) if is_hit else height) - lag), "finalized")
         own = {"height": height, "finalized": final, "state": [height, "s"], "proposer": "n1"}
@@ -38,12 +45,14 @@ def verdict(seed, behaviour, hashes="both"):
 
 
 @pytest.mark.parametrize("hashes", WITH_HASH)
-def test_a_new_chain_is_a_rollback(seed, hashes):
-    assert "never_back" in failed(verdict(seed, "starts anew", hashes))
+@pytest.mark.parametrize("behaviour", [full("starts anew"), "loses its tail"])
+def test_a_new_chain_is_a_rollback(seed, behaviour, hashes):
+    assert "never_back" in failed(verdict(seed, behaviour, hashes))
 
 
-def test_a_new_chain_is_a_conflict_too_so_that_the_waiver_of_a_power_loss_does_not_hide_it(seed):
-    assert "no_conflict" in failed(verdict(seed, "starts anew"))
+@pytest.mark.parametrize("hashes", ["both", "final"])
+def test_a_new_chain_is_a_conflict_too_so_that_no_waiver_of_rollbacks_hides_it(seed, hashes):
+    assert "no_conflict" in failed(verdict(seed, "starts anew", hashes, epoch=8))
 
 
 def test_one_node_that_builds_below_its_final_block_and_returns_causes_no_conflict(seed):
@@ -51,7 +60,7 @@ def test_one_node_that_builds_below_its_final_block_and_returns_causes_no_confli
 
 
 @pytest.mark.parametrize("hashes", ["both", full("head"), full("final"), "neither"])
-@pytest.mark.parametrize("behaviour", ["replays", "loses its tip"])
+@pytest.mark.parametrize("behaviour", [full("replays"), "replays after orphans", "loses its tip"])
 def test_final_blocks_that_survive_hold_with_a_note_that_they_were_not_read_again(seed, behaviour, hashes):
     result = verdict(seed, behaviour, hashes)
     assert result.verdict == "held", result.reasons
@@ -60,3 +69,7 @@ def test_final_blocks_that_survive_hold_with_a_note_that_they_were_not_read_agai
 
 def test_a_slow_replay_is_no_rollback_if_the_nodes_keep_reporting_their_final_block(seed):
     assert "never_back" not in failed(verdict(seed, "replays slowly, with its final block"))
+
+
+def test_hashes_show_a_new_chain_that_grows_as_fast_as_a_replay(seed):
+    assert "no_conflict" in failed(verdict(seed, "races ahead"))
