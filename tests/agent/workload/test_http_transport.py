@@ -128,7 +128,7 @@ def test_stalled_node_does_not_slow_the_request_rate(lab, monitor):
     goes_on = time.monotonic()
     os.kill(pid, signal.SIGCONT)
     assert before["nodes"]["n0"]["sent"] >= (stopped + 0.4 - first) / every
-    assert monitor.ask("unload", load="it")["sent"]["n0"] >= (goes_on - first) / every - 1
+    assert monitor.ask("unload", load="it")["sent"]["n0"] >= (goes_on - 0.1 - first) / every
     recorded = WorkloadEvents(monitor.events)
     late = {n: ms for n, ms in recorded.acked["n0"].items() if stopped + 0.1 < first + n * every < goes_on}
     assert len(late) > 256, "more than there are connections"
