@@ -69,6 +69,6 @@ def _falls(view: View, fact: str, with_disk_faults: bool) -> Iterator[Fall]:
             node: [t for t, height in reports_in(own, one.start, one.end) if height < final]
             for node, own in one.heights.items()
         }
-        if all(below.values()) and any((own.before(one.end) or 0) > top for own in finality.values()):
+        if all(below.values()) and any((own.before(view.now.t) or 0) > top for own in finality.values()):
             reported = (own.at(t) for node, own in finality.items() for t in below[node])
-            yield Fall(one, final, all(value is None for value in reported))
+            yield Fall(one, final, not any(reported))

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.long, pytest.mark.parametrize("seed", [0, *map(full, r
 WITH_HASH = {"both": ("head", "finalized"), "head": ("head",), "final": ("finalized",), "neither": ()}
 
 
-def verdict(seed, behaviour, hashes="both", epoch=1):
+def verdict(seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_again=False):
     rng = Random(seed)
     step, lag, top = rng.choice(["blackout", "restart-all"]), rng.randint(4, 7), int(2 * START)
     kept = {"loses its tip": top - lag, "loses its tail": top - lag - 7}.get(behaviour, rng.randint(1, 18))
@@ -34,14 +34,17 @@ def verdict(seed, behaviour, hashes="both", epoch=1):
             return [at, f"{at}{is_new}{is_orphan}"] if fact in WITH_HASH[hashes] else at
 
         final = (
-            None if is_hit and height <= top else block(max(0, height - lag) // epoch * epoch, "finalized")
+            placeholder
+            if is_hit and height < top + 2 * epoch - 1
+            else block(max(0, height - lag) // epoch * epoch, "finalized")
         )
         if behaviour == "replays slowly, with its final block":
             final = block(max(0, (max(height, top) if is_hit else height) - lag), "finalized")
         own = {"height": height, "finalized": final, "state": [height, "s"], "proposer": "n1"}
         return own | ({"head": block(height, "head")} if "head" in WITH_HASH[hashes] else {})
 
-    return verdict_of(facts, step=step)
+    again = HEAL + (top - lag - kept) / speed
+    return verdict_of(facts, step=step, second_crash=(again, again + 0.3) if crashes_again else None)
 
 
 @pytest.mark.parametrize("hashes", WITH_HASH)
@@ -73,3 +76,8 @@ def test_a_slow_replay_is_no_rollback_if_the_nodes_keep_reporting_their_final_bl
 
 def test_hashes_show_a_new_chain_that_grows_as_fast_as_a_replay(seed):
     assert "no_conflict" in failed(verdict(seed, "races ahead"))
+
+
+@pytest.mark.parametrize("variant", [{"placeholder": 0}, {"crashes_again": True}], ids=["zero", "twice"])
+def test_neither_height_0_nor_a_second_crash_hides_the_conflict(seed, variant):
+    assert "no_conflict" in failed(verdict(seed, "starts anew", "final", epoch=8, **variant))

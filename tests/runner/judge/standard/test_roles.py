@@ -29,7 +29,7 @@ BASE = {
 }
 
 
-def verdict_of(facts=lambda t, node: {}, log=(), until=HEAL + 30, **fields):
+def verdict_of(facts=lambda t, node: {}, log=(), until=HEAL + 30, second_crash=None, **fields):
     class Variant(Script):
         end = until
 
@@ -38,8 +38,10 @@ def verdict_of(facts=lambda t, node: {}, log=(), until=HEAL + 30, **fields):
             return report if isinstance(report, str) else report | facts(t, node)
 
     script = Variant(**{"defect": "", **BASE, **fields})
-    scenario = scenario_of(script)
-    return judge(scenario, events_of(scenario, journal_of(script), "n3", log), stages=False)
+    scenario, journal = scenario_of(script), journal_of(script)
+    if second_crash:
+        journal.kill(*second_crash, NODES, "again")
+    return judge(scenario, events_of(scenario, journal, "n3", log), stages=False)
 
 
 def omitted(verdict):
