@@ -231,6 +231,7 @@ class FactHistory:
         for fact, node, text in grouped.texts():
             self.texts.setdefault(fact, {}).setdefault(node, Series()).add(t, text)
         self._record_blocks_and_numbers(t, grouped, sampled=sampled)
+        self._record_stray_heads(t, grouped)
 
     def _record_blocks_and_numbers(self, t: float, grouped: SampleChanges, *, sampled: bool) -> None:
         """Record the blocks and the numeric facts of a sample, and note each number that fell.
@@ -364,10 +365,13 @@ class FactHistory:
         if fact == "head":
             self.reorgs.record(t, group.nodes, points, group.tip)
         self._record_replaced(t, fact, self.ledgers[fact].record_all(t, group.nodes, points, group.tip))
-        if fact == "head" and "finalized" in self.ledgers and self.ledgers[fact].forked:
-            settled = t - resolution_s(self.sample_s) - self.visibility.poll_interval_s(fact)
-            strays = stray_heads(group, self.ledgers[fact], self.ledgers["finalized"], settled)
-            self._record_replaced(t, "finalized", strays)
+
+    def _record_stray_heads(self, t: float, grouped: SampleChanges) -> None:
+        if self.ledgers.keys() >= {"head", "finalized"} and (heads := self.ledgers["head"]).forked:
+            settled = t - resolution_s(self.sample_s) - self.visibility.poll_interval_s("head")
+            for group in (one for one in grouped.points() if one.name == "head"):
+                strays = stray_heads(group, heads, self.ledgers["finalized"], settled)
+                self._record_replaced(t, "finalized", strays)
 
     def _record_replaced(self, t: float, fact: str, by_node: Iterable[tuple[str, Replaced]]) -> None:
         for node, replaced in by_node:
