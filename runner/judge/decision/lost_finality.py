@@ -53,7 +53,7 @@ class Fall(NamedTuple):
 
 
 def first_loss(view: View, fact: str, *, with_disk_faults: bool = False) -> Fall | None:
-    """Return the window's first fall after which the final blocks in ``fact`` were made anew."""
+    """Return the window's first fall after which the final blocks in ``fact`` were made again."""
     falls = _falls(view, fact, with_disk_faults)
     return next((one for one in falls if one.is_replaced() or one.is_remade()), None)
 

@@ -48,14 +48,14 @@ def verdict(seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_a
 
 
 @pytest.mark.parametrize("hashes", WITH_HASH)
-@pytest.mark.parametrize("behaviour", [full("starts anew"), "loses its tail"])
+@pytest.mark.parametrize("behaviour", [full("starts again"), "loses its tail"])
 def test_a_new_chain_is_a_rollback(seed, behaviour, hashes):
     assert "never_back" in failed(verdict(seed, behaviour, hashes))
 
 
 @pytest.mark.parametrize("hashes", ["both", "final"])
 def test_a_new_chain_is_a_conflict_too_so_that_no_waiver_of_rollbacks_hides_it(seed, hashes):
-    assert "no_conflict" in failed(verdict(seed, "starts anew", hashes, epoch=8))
+    assert "no_conflict" in failed(verdict(seed, "starts again", hashes, epoch=8))
 
 
 def test_one_node_that_builds_below_its_final_block_and_returns_causes_no_conflict(seed):
@@ -80,4 +80,4 @@ def test_hashes_show_a_new_chain_that_grows_as_fast_as_a_replay(seed):
 
 @pytest.mark.parametrize("variant", [{"placeholder": 0}, {"crashes_again": True}], ids=["zero", "twice"])
 def test_neither_height_0_nor_a_second_crash_hides_the_conflict(seed, variant):
-    assert "no_conflict" in failed(verdict(seed, "starts anew", "final", epoch=8, **variant))
+    assert "no_conflict" in failed(verdict(seed, "starts again", "final", epoch=8, **variant))
