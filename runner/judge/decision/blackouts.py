@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from functools import cached_property
 from itertools import pairwise
 from math import inf
-from typing import NamedTuple
 
 from runner.judge.decision.view import View
 from runner.judge.findings.spans import Spans
@@ -18,11 +19,14 @@ TIP = 2
 """The number of blocks that a reorganisation or an unflushed write may take from a chain's end."""
 REPLAY_SPEED = 1.5
 """Blocks that come back this many times faster than they were made are being replayed from a disk."""
+PACE_REPORTS = 6
+"""Only so many reports show the pace of a chain's tail, since the earlier blocks may have survived."""
 WHOLE_CHAIN = 0.25
 """A crash may take unflushed blocks. It has taken the whole chain if no more than this fraction is left."""
 
 
-class Blackout(NamedTuple):
+@dataclass(frozen=True)
+class Blackout:
     """A restart of all nodes of one layer, whose effect shows from ``start`` to ``end``."""
 
     memory: FactHistory
@@ -36,6 +40,11 @@ class Blackout(NamedTuple):
     def height(self) -> float:
         """The height that all nodes had reached."""
         return min(one.before(self.start) or 0.0 for one in self.heights.values())
+
+    @cached_property
+    def highest(self) -> float:
+        """The height that any node had reached."""
+        return max(one.before(self.start) or 0.0 for one in self.heights.values())
 
     @property
     def owed(self) -> float:
@@ -72,6 +81,8 @@ class Blackout(NamedTuple):
         is_overdue, top = end > self.restarted + deadline_s, min(self.height, max(again))
         if not (is_overdue or top == self.height):
             return ""
+        if self.is_graceful and self.has_remade(self.owed):
+            return text
         grew_s = reached_at(heights, top, -inf, start) - reached_at(heights, low + 1, -inf, start)
         if low + 1 < min(known):  # these blocks were made before the run
             interval = self.memory.interval("height")
@@ -82,7 +93,24 @@ class Blackout(NamedTuple):
             return text if is_remade and regrew_s < REPLAY_SPEED * grew_s else ""
         return text if is_remade or (not self.is_back and (top == low or grew_s <= 0)) else ""
 
-    @property
+    def has_remade(self, top: float) -> bool:
+        """Return whether the last blocks up to ``top`` came back too slowly for a replay, at most nodes."""
+        paces = [pace for one in self.heights.values() if (pace := self._pace(one, top)) is not None]
+        return 2 * sum(pace < REPLAY_SPEED for pace in paces) > len(paces)
+
+    def _pace(self, heights: Series[float], top: float) -> float | None:
+        _, *rises = reports_in(heights, self.start, self.end)
+        last = [(t, height) for t, height in rises if self.confirmed < height <= top][-PACE_REPORTS:]
+        if len(last) < 2 or last[0][1] >= last[-1][1]:
+            return None
+        (began, low), (ended, high) = last[0], last[-1]
+        if any(height < low for _, height in reports_in(heights, -inf, self.start)):
+            made_from, made_until = (reached_at([heights], one, -inf, self.start) for one in (low, high))
+            return (made_until - made_from) / (ended - began) or None
+        interval = self.memory.interval("height")  # these blocks were made before the run
+        return (high - low) * interval.unit_s / (ended - began) if interval else None
+
+    @cached_property
     def confirmed(self) -> float:
         """The highest block that was a head before and afterwards. Its hash covers all lower ones."""
         ledger, heads = self.memory.ledgers.get("head"), self.memory.series("head").values()
@@ -97,8 +125,8 @@ class Blackout(NamedTuple):
         """Return the heights at which most nodes had a block that was no orphan, and have another now."""
         if not ((ledger := self.memory.ledgers.get("head")) and ledger.forked):
             return []
-        heights, confirmed = [], self.confirmed
-        for height in (one for one in ledger.forked if one > confirmed):
+        heights = []
+        for height in (one for one in ledger.forked if one > self.confirmed):
             common = (by for by in ledger.reports[height].values() if 2 * len(by) > len(self.heights))
             seen = [min(by.values()) for by in common]
             if any(t <= self.start for t in seen) and any(self.start < t <= self.end for t in seen):
@@ -111,7 +139,7 @@ def blackouts(view: View, *, with_disk_faults: bool = False) -> Iterator[Blackou
     stops, now = view.memory.processes.graceful_stops, view.now.t
     for memory in view.memory.by_layer.values() or (view.memory,):
         series = {node: one for node, one in memory.series("height").items() if node in view.roster.members}
-        periods = _all_down(view, series)
+        periods = all_down(view, series)
         for (start, restarted), (end, _) in pairwise([*periods, (now, now)]):
             heights = {node: one for node, one in series.items() if one.before(start) is not None}
             clean = {
@@ -133,7 +161,7 @@ def is_steady(view: View) -> bool:
     return True
 
 
-def _all_down(view: View, nodes: Iterable[str]) -> Spans:
+def all_down(view: View, nodes: Iterable[str]) -> Spans:
     """Return the periods so far in which no node had a process that could have kept the chain in memory."""
     states, down = view.memory.states, Spans([(-inf, view.now.t)])
     for node in nodes:

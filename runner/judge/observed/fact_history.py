@@ -187,6 +187,8 @@ class FactHistory:
         self.has_steps = False
         """Whether the run is known to have a fault."""
         self.fact_baselines: dict[Hashable, Any] = {}
+        self.lost_heights: dict[Hashable, float] = {}
+        """The cached final height that each past restart of all nodes lost, or 0."""
         self.recent_samples: Sequence[Snapshot] = ()
         self.logged: Mapping[str, Sequence[Mapping[str, Any]]] = {}
         """Node → the facts of its log lines between the previous and the latest sample."""

@@ -27,6 +27,7 @@ class Declaration:
     units: Mapping[str, str] = field(default_factory=dict)
     has_volatile_finality: bool = False
     grows_on_demand: bool = False
+    rereads_finality: bool = False
 
     def provides(self, fact: str) -> bool:
         """Return whether a query provides a fact. The height of ``head`` stands in for ``height``."""

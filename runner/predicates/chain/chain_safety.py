@@ -12,6 +12,7 @@ from pydantic import Field
 
 from faults.bounds import is_point
 from runner.judge.decision import observations, relations, time_alignment
+from runner.judge.decision.lost_finality import first_loss
 from runner.judge.findings.advice import BY_HEIGHT, MAP_POINT, MORE_HEIGHTS
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import names, parse_share
@@ -297,9 +298,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     """Fact that gives a block as ``[height, hash]``, usually ``finalized``."""
 
     def is_clean(self, view: View) -> bool:
-        """Check that no height has ever had two hashes."""
+        """Check that no height has ever had two hashes, and that no restart has replaced the final blocks."""
         ledger = view.memory.ledgers.get(self.fact)
-        return ledger is None or not ledger.forked
+        return ledger is None or not (ledger.forked or first_loss(view, self.fact))
 
     def examine(self, view: View) -> Evidence:
         """Find the lowest height with conflicting hashes, and the nodes that reported each."""
@@ -309,6 +310,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         compared_nodes = targets.union(relations.counterparts(view, self))
         conflicts = _conflicts(ledger, targets, compared_nodes)
         if not conflicts:
+            if (loss := first_loss(view, self.fact)) and not targets.isdisjoint(loss.blackout.heights):
+                cause = Cause(nodes=tuple(loss.blackout.heights), height=int(loss.final))
+                return Evidence(counterexample=f"the nodes {loss.describe(view)}", causes=(cause,))
             return self._coverage_evidence(view, ledger, compared_nodes)
         height = min(conflicts)
         # The sides of the conflict as (hash, nodes), largest first. All but the largest side are blamed.
@@ -512,7 +516,9 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
 
     def is_clean(self, view: View) -> bool:
         """Check that the fact never decreased, and no block was replaced, at any node."""
-        return self.share == "all" and not view.memory.decreases.get(self.fact)
+        return self.share == "all" and not (
+            view.memory.decreases.get(self.fact) or first_loss(view, self.fact)
+        )
 
     def examine(self, view: View) -> Evidence:
         """Check that no target's ``fact`` decreased in the window, and that no target replaced a block.
@@ -529,6 +535,8 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         }
         all_decreases = view.memory.decreases.get(self.fact, ())
         rollbacks = [(one.node, text) for one in self._decreases(view) if (text := self._rollback(view, one))]
+        if not rollbacks and (loss := first_loss(view, self.fact)):
+            rollbacks = [(node, loss.describe(view)) for node in nodes if node in loss.blackout.heights]
         decreased_nodes = {decrease.node for decrease in all_decreases}
         # If two nodes had different blocks at height 5, but the same block at height 8, one of them must have
         # replaced its block at height 5. It is unknown which one, so both get a gap.

@@ -9,14 +9,13 @@ from math import inf, nextafter
 from faults.fields import DurationField
 from runner.judge.decision import after_fault
 from runner.judge.decision.blackouts import blackouts
-from runner.judge.decision.lost_finality import first_loss
+from runner.judge.decision.lost_finality import may_hide_loss
 from runner.judge.decision.succession import Succession
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
 from runner.judge.findings.share import names
 from runner.judge.observed.fact_history import Decrease
-from runner.predicates.chain.chain_safety import NeverBack, NoConflict
-from runner.records.cause import Cause
+from runner.predicates.chain.chain_safety import NeverBack
 from runner.records.standard_checks import NotChecked
 
 
@@ -24,18 +23,10 @@ class RegainsFinality(NeverBack):
     """``never_back`` that lets a killed node with ``volatile_finality`` start low, if its blocks return."""
 
     deadline: DurationField
-    rereads: bool = True
-    """Whether a query reads final blocks by height."""
-
-    def is_clean(self, view: View) -> bool:
-        """Also check that no restart has taken the final blocks."""
-        return super().is_clean(view) and not self._lost_unreported(view)
 
     def examine(self, view: View) -> Evidence:
-        """Add the losses that only heights show, and a caveat on the nodes which needed the allowance."""
+        """Add a caveat on the nodes which needed the allowance."""
         evidence = super().examine(view)
-        if not evidence.distance and (lost := self._lost_unreported(view)):
-            return replace(evidence, nodes={**(evidence.nodes or {}), **lost}, distance=float(len(lost)))
         resumed = sorted({node for node, (outcome, _) in self._replays(view) if outcome is Observed.MATCH})
         text = f"{names(resumed)} resumed from an older final block after a kill, and caught up"
         return replace(evidence, caveats=(*evidence.caveats, text)) if resumed else evidence
@@ -46,16 +37,9 @@ class RegainsFinality(NeverBack):
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Nodes that are silent until a new chain has outgrown the old one show no rollback."""
-        if not self.rereads and any(blackouts(view)):
+        if may_hide_loss(view, self.fact):
             reason = "all nodes restarted, and no query by $height reads 'finalized' again"
             yield NotChecked("older final blocks", reason, "left_out")
-
-    def _lost_unreported(self, view: View) -> dict[str, NodeEvidence]:
-        """Return the nodes that lost the chain together, even if they reported no lower final block."""
-        if self.rereads or not (loss := first_loss(view, self.fact)):
-            return {}
-        targets = (node for node in view.ran(self, self.fact) if node in loss.blackout.heights)
-        return dict.fromkeys(targets, (Observed.MISMATCH, loss.describe(view)))
 
     def _rollback(self, view: View, decrease: Decrease) -> str:
         if (replay := self._replay(view, decrease)) is None:
@@ -105,19 +89,3 @@ class RegainsFinality(NeverBack):
                 if height <= former and sum(node in by for by in ledger.rivals(height).values()) > 1:
                     return int(height)
         return None
-
-
-class OneFinalChain(NoConflict):
-    """``no_conflict`` for final blocks that no query reads again, which a restart may replace unreported."""
-
-    def is_clean(self, view: View) -> bool:
-        """Also check that no restart has replaced the final blocks."""
-        return super().is_clean(view) and not first_loss(view, self.fact, with_disk_faults=True)
-
-    def examine(self, view: View) -> Evidence:
-        """Prefer a conflict between reported final blocks."""
-        evidence = super().examine(view)
-        if evidence.counterexample or not (loss := first_loss(view, self.fact, with_disk_faults=True)):
-            return evidence
-        cause = Cause(nodes=tuple(loss.blackout.heights), height=int(loss.final))
-        return Evidence(counterexample=f"the nodes {loss.describe(view)}", causes=(cause,))

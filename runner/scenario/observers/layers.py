@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from runner.judge.observed.layers import Declaration
 from runner.scenario.model import Network, Observe
-from runner.scenario.observers.observe import facts_of, queries_of
+from runner.scenario.observers.observe import facts_of, queries_of, rereads_finality
 
 
 class _FactUnit(NamedTuple):
@@ -46,6 +46,7 @@ def _declaration(queries: Sequence[Observe]) -> Declaration:
         units,
         has_volatile_finality=any(one.volatile_finality for one in protocols),
         grows_on_demand=any(one.blocks == "on_demand" for one in protocols),
+        rereads_finality=rereads_finality(queries),
     )
 
 

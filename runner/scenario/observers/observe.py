@@ -498,12 +498,15 @@ def points_in(queries: Iterable[Observe]) -> frozenset[str]:
 
 def points_by_height(network: Network) -> set[str]:
     """Return the facts whose older blocks some query can read."""
-    queries = (query for group in network.groups for query in queries_of(network, group))
+    return _points_by_height(query for group in network.groups for query in queries_of(network, group))
+
+
+def _points_by_height(queries: Iterable[Observe]) -> set[str]:
     return set(points_in([query for query in queries if QUERIED_HEIGHT in repr(query)]))
 
 
-def rereads_finality(network: Network) -> bool:
+def rereads_finality(queries: Sequence[Observe]) -> bool:
     """Return whether final blocks can be read again, in any unit, by a query or a built-in observer."""
-    used = {query.use for group in network.groups for query in queries_of(network, group) if query.use}
-    built_in = {fact for name in used for one in _builtin_observers()[name].by_height for fact in one.points}
-    return any(fact.partition("_")[0] == "finalized" for fact in built_in | points_by_height(network))
+    observers = (_builtin_observers()[query.use] for query in queries if query.use)
+    built_in = {fact for observer in observers for one in observer.by_height for fact in one.points}
+    return any(fact.partition("_")[0] == "finalized" for fact in built_in | _points_by_height(queries))

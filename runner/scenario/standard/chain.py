@@ -9,12 +9,12 @@ from faults.fields import Duration
 from runner.predicates.chain.chain_safety import NeverBack, NoConflict
 from runner.predicates.chain.progress import Progress
 from runner.predicates.standard.chain_survival import UNTESTED, KeepsChain
-from runner.predicates.standard.finality import OneFinalChain, RegainsFinality
+from runner.predicates.standard.finality import RegainsFinality
 from runner.predicates.standard.recovery import KeepsUp
 from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.waivers import waivers_of
 from runner.scenario.model import Named, Network, Observe, Scenario
-from runner.scenario.observers.observe import facts_of, points_in, rereads_finality
+from runner.scenario.observers.observe import facts_of, points_in
 from runner.scenario.standard.conditions import (
     Condition,
     declared_facts,
@@ -85,15 +85,13 @@ def _paced(derived: Derived, fact: str) -> Duration | None:
 
 def no_conflict(scenario: Scenario) -> Iterator[Condition]:
     """Compare the finalized blocks that have a hash."""
-    check = NoConflict if rereads_finality(scenario.network) else OneFinalChain
-    return on_fact(scenario, check, "finalized", points_in)
+    return on_fact(scenario, NoConflict, "finalized", points_in)
 
 
 def never_back(scenario: Scenario) -> Iterator[Condition]:
     """Watch ``finalized``, or else a durable ``height``."""
     deadline = Duration(deadline_of(scenario).seconds)
-    rereads = rereads_finality(scenario.network)
-    yield from on_fact(scenario, RegainsFinality, "finalized", deadline=deadline, rereads=rereads)
+    yield from on_fact(scenario, RegainsFinality, "finalized", deadline=deadline)
     yield from on_fact(scenario, NeverBack, "height", _durable_facts)
 
 

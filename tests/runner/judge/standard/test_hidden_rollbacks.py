@@ -14,7 +14,9 @@ pytestmark = [pytest.mark.long, pytest.mark.parametrize("seed", [0, *map(full, r
 WITH_HASH = {"both": ("head", "finalized"), "head": ("head",), "final": ("finalized",), "neither": ()}
 
 
-def verdict(seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_again=False):
+def verdict(
+    seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_again=False, number=int, keys=None
+):
     rng = Random(seed)
     step, lag, top = rng.choice(["blackout", "restart-all"]), rng.randint(4, 7), int(2 * START)
     kept = {"loses its tip": top - lag, "loses its tail": top - lag - 7}.get(behaviour, rng.randint(1, 18))
@@ -31,7 +33,8 @@ def verdict(seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_a
         def block(at, fact):
             is_new = is_hit and not behaviour.startswith("replays") and at > kept
             is_orphan = "orphans" in behaviour and fact == "head" and not is_hit and kept < at <= kept + 9
-            return [at, f"{at}{is_new}{is_orphan}"] if fact in WITH_HASH[hashes] else at
+            reported = number(at) if fact == "finalized" else at
+            return [reported, f"{at}{is_new}{is_orphan}"] if fact in WITH_HASH[hashes] else reported
 
         final = (
             placeholder
@@ -44,7 +47,9 @@ def verdict(seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_a
         return own | ({"head": block(height, "head")} if "head" in WITH_HASH[hashes] else {})
 
     again = HEAL + (top - lag - kept) / speed
-    return verdict_of(facts, step=step, second_crash=(again, again + 0.3) if crashes_again else None)
+    return verdict_of(
+        facts, step=step, second_crash=(again, again + 0.3) if crashes_again else None, keys=keys
+    )
 
 
 @pytest.mark.parametrize("hashes", WITH_HASH)
@@ -55,7 +60,9 @@ def test_a_new_chain_is_a_rollback(seed, behaviour, hashes):
 
 @pytest.mark.parametrize("hashes", ["both", "final"])
 def test_a_new_chain_is_a_conflict_too_so_that_no_waiver_of_rollbacks_hides_it(seed, hashes):
-    assert "no_conflict" in failed(verdict(seed, "starts again", hashes, epoch=8))
+    waive = {"check": "never_back", "steps": "fault", "reason": "unflushed blocks"}
+    result = verdict(seed, "starts again", hashes, epoch=8, keys={"waive": [waive]})
+    assert failed(result) & {"never_back", "no_conflict"} == {"no_conflict"}
 
 
 def test_one_node_that_builds_below_its_final_block_and_returns_causes_no_conflict(seed):
@@ -81,3 +88,38 @@ def test_hashes_show_a_new_chain_that_grows_as_fast_as_a_replay(seed):
 @pytest.mark.parametrize("variant", [{"placeholder": 0}, {"crashes_again": True}], ids=["zero", "twice"])
 def test_neither_height_0_nor_a_second_crash_hides_the_conflict(seed, variant):
     assert "no_conflict" in failed(verdict(seed, "starts again", "final", epoch=8, **variant))
+
+
+def test_a_hash_gives_the_height_of_a_final_block_that_is_numbered_by_epoch(seed):
+    result = verdict(seed, "loses its tail", epoch=4, number=lambda height: height // 4)
+    assert failed(result) >= {"never_back", "no_conflict"}
+
+
+@pytest.mark.parametrize("hashes", ["both", full("neither")])
+def test_a_lost_tip_is_not_final_because_final_blocks_have_higher_numbers(seed, hashes):
+    result = verdict(seed, "loses its tip", hashes, number=lambda height: 1000 + height)
+    assert not failed(result) & {"never_back", "no_conflict"}
+
+
+@pytest.mark.parametrize(("behaviour", "outcome"), [("starts again", "violated"), full("replays", "held")])
+def test_conditions_in_expect_find_the_same_losses(seed, behaviour, outcome):
+    expect = [{"name": name, "always": {name: "finalized"}} for name in ("never_back", "no_conflict")]
+    result = verdict(seed, behaviour, "final", epoch=8, keys={"expect": expect})
+    outcomes = {one.name: one.verdict for one in result.expectations}
+    assert outcomes["never_back"] == outcomes["no_conflict"] == outcome
+
+
+def test_the_note_needs_no_height(seed):
+    def facts(t, node):
+        return {"height": ..., "finalized": [int(2 * t) + seed, f"{int(2 * t)}"]}
+
+    assert ("older final blocks", "") in omitted(verdict_of(facts, step="blackout"))
+
+
+def test_nodes_without_a_final_block_do_not_agree_on_one(seed):
+    def facts(t, node):
+        return {"finalized": 0 if t > HEAL else [int(2 * t) + seed, f"{int(2 * t)}"]}
+
+    expect = [{"name": "same", "after": "fault", "within": "5s", "that": {"agree": "finalized"}}]
+    result = verdict_of(facts, step="blackout", keys={"expect": expect})
+    assert [one.verdict for one in result.expectations if one.name == "same"] == ["unknown"]

@@ -29,16 +29,18 @@ BASE = {
 }
 
 
-def verdict_of(facts=lambda t, node: {}, log=(), until=HEAL + 30, second_crash=None, **fields):
+def verdict_of(facts=lambda t, node: {}, log=(), until=HEAL + 30, second_crash=None, keys=None, **fields):
     class Variant(Script):
         end = until
 
         def report(self, t, node):
             report = super().report(t, node)
-            return report if isinstance(report, str) else report | facts(t, node)
+            if isinstance(report, str):
+                return report
+            return {name: value for name, value in (report | facts(t, node)).items() if value is not ...}
 
     script = Variant(**{"defect": "", **BASE, **fields})
-    scenario, journal = scenario_of(script), journal_of(script)
+    scenario, journal = scenario_of(script, **keys or {}), journal_of(script)
     if second_crash:
         journal.kill(*second_crash, NODES, "again")
     return judge(scenario, events_of(scenario, journal, "n3", log), stages=False)
@@ -177,6 +179,19 @@ def test_blocks_from_before_the_run_may_be_replayed(speed, is_lost):
         return {"height": height, "state": [height, "s"], "proposer": "n1"}
 
     assert ("keeps_chain" in failed(verdict_of(facts, step="restart-all"))) == is_lost
+
+
+@pytest.mark.parametrize(
+    ("step", "lost", "is_damage"),
+    [("restart-all", 2, False), ("restart-all", 8, True), ("blackout", 8, False)],
+)
+def test_a_fast_replay_does_not_hide_a_lost_tail(step, lost, is_damage):
+    def facts(t, node):
+        replayed = min(20 * (t - HEAL - 1), 2 * START - lost + 2 * max(0, t - HEAL - 4))
+        height = int(max(0, replayed) if t > HEAL else 2 * t)
+        return {"height": height, "state": [height, "s"], "proposer": "n1"}
+
+    assert ("keeps_chain" in failed(verdict_of(facts, step=step))) == is_damage
 
 
 def cometbft(*groups, pick="f"):
