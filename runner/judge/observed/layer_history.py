@@ -19,6 +19,7 @@ _OWN = frozenset(
             "_before_wipe",
             "_until",
             "_highest",
+            "lost_heights",
             "_pairs",
             "decreases",
             "by_layer",
