@@ -50,10 +50,18 @@ def _losses(view: View, fact: str) -> Iterator[Loss]:
         if not (top and any((own.before(view.now.t) or 0) > top for own in finality.values())):
             continue
         memory, heads = one.memory, one.memory.ledgers.get("head")
-        key = fact, one.start, len(memory.decreases.get("height", ())), heads and len(heads.forked)
+        key = (
+            fact,
+            one.start,
+            one.resumed,
+            len(memory.decreases.get("height", ())),
+            heads and len(heads.forked),
+        )
         if (lost := memory.lost_heights.get(key)) is None:
             lost = _lost_height(one, fact, finality)
-            if all((own.before(one.end) or 0) > one.highest for own in one.heights.values()):
+            if one.is_interrupted or all(
+                (own.before(one.end) or 0) > one.highest for own in one.heights.values()
+            ):
                 memory.lost_heights[key] = lost
         if lost:
             yield Loss(one, lost)
@@ -62,7 +70,7 @@ def _losses(view: View, fact: str) -> Iterator[Loss]:
 def _lost_height(blackout: Blackout, fact: str, finality: Mapping[str, Series[float]]) -> float:
     final = _final_height(blackout, fact, finality.values())
     below = {
-        node: [t for t, height in reports_in(own, blackout.start, blackout.end) if height < final]
+        node: [t for t, height in reports_in(own, blackout.resumed, blackout.end) if height < final]
         for node, own in blackout.heights.items()
     }
     if not all(below.values()):

@@ -46,15 +46,17 @@ class KeepsChain(Predicate):
         """Wait for the blocks to come back. No recovery does so on an idle chain."""
         deadline_s = self.deadline.seconds(view.units)
         waiting = (
-            one
-            for one in blackouts(view)
-            if not (one.end < view.now.t or one.is_back or one.loss(deadline_s))
+            one for one in blackouts(view) if not (one.is_interrupted or one.is_back or one.loss(deadline_s))
         )
         return {
             node: (Observed.PENDING, "is below its former height") for one in waiting for node in one.heights
         }
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
-        """Say so if no step put the disks to the test."""
-        if not any(blackouts(view)):
+        """Say so if no step put the disks to the test, or if a replay may have hidden a small loss."""
+        if not (restarts := list(blackouts(view))):
             yield UNTESTED
+        if any(one.is_graceful and one.has_fallen and not one.memory.ledgers.get("head") for one in restarts):
+            yield NotChecked(
+                "last blocks", "all nodes replayed the chain, and 'head' has no hash", "left_out"
+            )

@@ -15,7 +15,7 @@ WITH_HASH = {"both": ("head", "finalized"), "head": ("head",), "final": ("finali
 
 
 def verdict(
-    seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_again=False, number=int, keys=None
+    seed, behaviour, hashes="both", epoch=1, placeholder=None, crashes_again="", number=int, keys=None
 ):
     rng = Random(seed)
     step, lag, top = rng.choice(["blackout", "restart-all"]), rng.randint(4, 7), int(2 * START)
@@ -46,7 +46,7 @@ def verdict(
         own = {"height": height, "finalized": final, "state": [height, "s"], "proposer": "n1"}
         return own | ({"head": block(height, "head")} if "head" in WITH_HASH[hashes] else {})
 
-    again = HEAL + (top - lag - kept) / speed
+    again = HEAL + (0.7 if crashes_again == "at once" else (top - lag - kept) / speed)
     return verdict_of(
         facts, step=step, second_crash=(again, again + 0.3) if crashes_again else None, keys=keys
     )
@@ -85,7 +85,9 @@ def test_hashes_show_a_new_chain_that_grows_as_fast_as_a_replay(seed):
     assert "no_conflict" in failed(verdict(seed, "races ahead"))
 
 
-@pytest.mark.parametrize("variant", [{"placeholder": 0}, {"crashes_again": True}], ids=["zero", "twice"])
+@pytest.mark.parametrize(
+    "variant", [{"placeholder": 0}, {"crashes_again": "late"}, {"crashes_again": "at once"}], ids=str
+)
 def test_neither_height_0_nor_a_second_crash_hides_the_conflict(seed, variant):
     assert "no_conflict" in failed(verdict(seed, "starts again", "final", epoch=8, **variant))
 

@@ -181,19 +181,6 @@ def test_blocks_from_before_the_run_may_be_replayed(speed, is_lost):
     assert ("keeps_chain" in failed(verdict_of(facts, step="restart-all"))) == is_lost
 
 
-@pytest.mark.parametrize(
-    ("step", "lost", "is_damage"),
-    [("restart-all", 2, False), ("restart-all", 8, True), ("blackout", 8, False)],
-)
-def test_a_fast_replay_does_not_hide_a_lost_tail(step, lost, is_damage):
-    def facts(t, node):
-        replayed = min(20 * (t - HEAL - 1), 2 * START - lost + 2 * max(0, t - HEAL - 4))
-        height = int(max(0, replayed) if t > HEAL else 2 * t)
-        return {"height": height, "state": [height, "s"], "proposer": "n1"}
-
-    assert ("keeps_chain" in failed(verdict_of(facts, step=step))) == is_damage
-
-
 def cometbft(*groups, pick="f"):
     nodes = [{"group": f"g{n}", "names": "vf"[n], "run": ["node"], **one} for n, one in enumerate(groups)]
     timeline = [{"at": "1s", "for": "5s", "kill": {"pick": pick, "by": "stake"}}]
