@@ -28,7 +28,7 @@ from faults.agent.clock.ptrace_stops import WALL, Tracer, status_field
 from faults.agent.clock.skew_parameters import Line
 from faults.agent.clock.traced_node import TracedNode
 from faults.agent.clock.vdso_patch import Target, available
-from faults.agent.monitor.process_state import has_auxiliary_mark
+from faults.agent.monitor.process_state import has_auxiliary_mark, read_file
 
 _ROUNDS = 100
 _TOTAL_RETRIES, _RETRIES_PER_PROCESS, _RETRY_DELAY_S = 60, 12, 0.001
@@ -379,9 +379,15 @@ def _process_message(pid: int, text: str) -> str:
 
 def _is_auxiliary(pid: int) -> bool:
     try:
-        return has_auxiliary_mark(pid)
+        return has_auxiliary_mark(pid) or _is_fork_of_agent(pid)
     except OSError:
         return False
+
+
+def _is_fork_of_agent(pid: int) -> bool:
+    """The monitor and the workload enter a node's namespace to open their sockets."""
+    is_in_session = os.getsid(pid) == os.getsid(0)
+    return is_in_session and read_file(f"/proc/{pid}/cmdline") == read_file("/proc/self/cmdline")
 
 
 def _namespace(pid: int) -> int:

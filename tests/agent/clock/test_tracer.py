@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import multiprocessing
 import os
 import shutil
 import signal
@@ -16,6 +17,7 @@ from faults.agent.clock import Keeper, Refusal
 from faults.agent.clock.skew_parameters import Line
 from faults.agent.clock.tracer import TracerService
 from faults.agent.clock.vdso_patch import Target, patch_plan
+from faults.agent.kernel.syscalls import setns
 from tests.builders.clock_lab import (
     HOUR,
     SECOND,
@@ -111,6 +113,25 @@ def test_clock_skew_does_not_affect_an_observer_command_that_runs_alongside_the_
     auxiliary = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
     assert clock_tracer.set("a", auxiliary.inode, {"offset_ns": HOUR})["pids"] == []
     assert_all_clocks(auxiliary.ask(), Line())
+
+
+def test_clock_skew_does_not_affect_an_agent_process_that_visits_the_node(folder, clock_tracer, run):
+    node = run(compiled(folder, "shows"))
+    fork = multiprocessing.get_context("fork")
+    has_entered = fork.Event()
+
+    def visit():
+        setns(os.open(f"/proc/{node.pid}/ns/net", os.O_RDONLY))
+        has_entered.set()
+        time.sleep(30)
+
+    (visitor := fork.Process(target=visit)).start()
+    try:
+        assert has_entered.wait(10)
+        assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["pids"] == [node.pid]
+    finally:
+        visitor.kill()
+        visitor.join()
 
 
 def test_clock_measurement_skips_the_process_of_an_observer_command(folder: Path, run) -> None:
