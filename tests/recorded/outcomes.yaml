@@ -90,6 +90,8 @@
   [{verdict: held}]
 "recorded/candidates::etcd-outside-its-volume":
   [{verdict: violated, violated: [no rollback], unknown: [full recovery (restart-all), no lost write, no stale read], unverified: [restart-all]}]
+"recorded/candidates::etcd-silent-on-a-stalled-disk":
+  [{verdict: held}]
 "recorded/candidates::monero-without-its-chain":
   [{verdict: violated, violated: [no lost chain]}]
 "recorded/runs::etcd-silent-without-peers":

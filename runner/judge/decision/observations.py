@@ -129,7 +129,8 @@ def _not_due(view: Instant, node: str, interrupted: float) -> Spans:
     """Return when a node, unobserved since ``interrupted``, need not report a fact.
 
     That is its downtime. A fact that it has not reported since a start is also not due within the grace.
-    If a standard check allows gaps, the start-up of a silent node lasts until it can reach a quorum.
+    If a standard check allows gaps, the start-up of a silent node lasts until it can reach a quorum, and a
+    stalled disk counts like a pause.
     """
     memory = view.memory
     not_due = [(start, inf if end is None else end) for start, end in memory.down.get(node, ())]
@@ -139,6 +140,8 @@ def _not_due(view: Instant, node: str, interrupted: float) -> Spans:
             responded = memory.visibility.first_current(node, "", start.end)
             cut_off = memory.states.spans(node, State.NO_QUORUM).overlapping(start.end, start.end)
             not_due += ((start.end, min(end, responded)) for _, end in cut_off if end < inf)
+    if view.is_standard and view.missing:
+        not_due += memory.states.spans(node, State.STALLED)
     return Spans(not_due)
 
 

@@ -22,6 +22,7 @@ class State(Enum):
     RUNNING = "running"
     NO_QUORUM = "without a quorum"
     IMPAIRED = "impaired"
+    STALLED = "with a stalled disk"
     NO_PARTNER = "without its partner"
     CHAIN_HALTED = "in a planned halt of the chain"
 
@@ -48,6 +49,7 @@ NOT_OWED: Mapping[State, frozenset[Duty]] = {
     State.RUNNING: frozenset(),
     State.NO_QUORUM: frozenset({Duty.SERVE, Duty.VOTE}),
     State.IMPAIRED: frozenset({Duty.VOTE}),
+    State.STALLED: frozenset({Duty.VOTE}),
     State.NO_PARTNER: frozenset({Duty.VOTE, Duty.PROPOSE}),
     State.CHAIN_HALTED: LIVENESS - {Duty.RESPOND, Duty.CONNECT},
 }

@@ -54,7 +54,7 @@ class _Commands:
     line: ModelTimeline
     marks: dict[str, list[Mark]] = field(default_factory=lambda: defaultdict(list))
     spans: dict[tuple[str, str], list[Span]] = field(default_factory=lambda: defaultdict(list))
-    """By node and one of ``down``, ``paused``, ``away`` and ``impaired``."""
+    """By node and one of ``down``, ``paused``, ``away``, ``impaired`` and ``stalled``."""
 
     def __post_init__(self) -> None:
         impairments = [kind for kind in node_condition_kinds() if kind not in ("versions", "status")]
@@ -64,6 +64,9 @@ class _Commands:
                 self.spans[node, status].append((change.at, end))
             for node in {node for kind in impairments for node in change.state.get(kind, ())}:
                 self.spans[node, "impaired"].append((change.at, end))
+            for node, rules in change.state.get("syscalls", {}).items():
+                if any(rule["do"] == "stall" for rule in rules):
+                    self.spans[node, "stalled"].append((change.at, end))
             for node in change.restarted(before):
                 self.marks[node].append(Mark(change.at, "restart"))
             for order in change.events:
@@ -258,6 +261,8 @@ class NodeTimeline(NodeStates):
             return self._commands.without_quorum.get(node, NEVER)
         if state is State.IMPAIRED:
             return self._commands.of(node, "impaired")
+        if state is State.STALLED:
+            return self._commands.of(node, "stalled")
         if state is State.NO_PARTNER:
             return self._without_partner(node)
         if state is State.CHAIN_HALTED:

@@ -211,3 +211,28 @@ def test_a_later_waiver_does_not_cover_a_recovery_that_its_step_interrupted():
 def test_a_pause_that_the_healthy_chain_took_is_no_halt(pause_s, outcome):
     verdict = verdict_of(lambda t, node: chain(min(t, max(29, t - pause_s))), {"rest_s": 8.0}, recovery="4s")
     assert verdict.verdict == outcome, verdict.reasons
+
+
+STALLED_DISK = {"syscalls": {"n1": [{"do": "stall", "call": "fsync"}]}}
+
+
+@pytest.mark.parametrize(
+    ("state", "lost", "outcome"),
+    [
+        (STALLED_DISK, 0, "held"),
+        (STALLED_DISK, 45, "violated"),
+        ({"clocks": {"n1": {"offset_s": 15.0}}}, 0, "unknown"),
+    ],
+)
+def test_a_stalled_disk_excuses_a_long_silence_but_no_rollback(state, lost, outcome):
+    def facts(t, node):
+        return chain(t) if node != "n1" or t < 12 else "timeout" if t < 50 else chain(t - lost)
+
+    network = {"driver": "local", "nodes": {"count": 4, "use": "devnet"}}
+    timeline = [{"for": "38s", "fsync": {"of": "n1", "stall": True}}]
+    scenario = load({"seatrial": 2, "network": network, "timeline": timeline}).scenario
+    journal = Journal(World(NODES, facts), 60.0)
+    journal.model(12.0, state)
+    journal.model(50.0, {})
+    results = judge(scenario, journal.events()).expectations
+    assert [one.verdict for one in results if one.name == "no rollback"] == [outcome]
