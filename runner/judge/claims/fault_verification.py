@@ -7,7 +7,7 @@ missing. A fault whose claims are confirmed must also have had an effect (``faul
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
@@ -383,18 +383,31 @@ def _lapses(
     evidence = []
     known_claims = [claims()[claim] for claim in occurrence.claims if claim in claims()]
     mechanisms = {mechanism for claim in known_claims for mechanism in claim.lapses}
-    # The report of a lapse's end replaces the report of its start.
-    latest = {(one.get("what"), one.get("node"), one.get("from") or one["t"]): one for one in index.lapses}
-    for event in latest.values():
+    for start, event in _last_reports(index.lapses):
         node = event.get("node")
         if event.get("what") not in mechanisms or (node and node not in occurrence.involved_nodes):
             continue
-        start = float(event.get("from") or event["t"])
         reported_end = event.get("to")
         end = index.closed if reported_end is None else float(reported_end)
         if any(_overlap_s(interval, start, end) > 0 for interval in intervals):
             evidence.append(_lapse_evidence(index, event, start, end))
     return tuple(evidence)
+
+
+def _last_reports(events: Iterable[Mapping[str, Any]]) -> list[tuple[float, Mapping[str, Any]]]:
+    """Return each lapse's start and last report. A new clock offset shifts ``from`` between its reports."""
+    reports: list[tuple[float, Mapping[str, Any]]] = []
+    unended: dict[tuple[Any, ...], int] = {}
+    for event in events:
+        key = tuple(map(event.get, ("host", "what", "node", "detail")))
+        start = float(event.get("from") or event["t"])
+        if event.get("to") is None:
+            unended[key] = len(reports)
+        elif key in unended and start <= reports[unended[key]][0] + TOLERANCE_S:
+            reports[unended.pop(key)] = (start, event)
+            continue
+        reports.append((start, event))
+    return reports
 
 
 def _overlap_s(interval: Interval, start: float, end: float) -> float:

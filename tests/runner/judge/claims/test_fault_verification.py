@@ -155,6 +155,26 @@ def test_a_lapse_that_ended_before_a_fault_does_not_disprove_it(ended_at, verifi
     assert fault(journal)[0].effective is verified
 
 
+@pytest.mark.parametrize(
+    ("difference", "verified"),
+    [
+        ({"from": 5.999887}, True),
+        ({"from": 6.02}, True),
+        ({"from": 7.5}, False),
+        ({"host": "b"}, False),
+        ({"node": "n2"}, False),
+        ({"what": "links"}, False),
+        ({"detail": "the lease expired"}, False),
+    ],
+)
+def test_only_its_own_report_ends_a_lapse_even_with_a_new_clock_offset(difference, verified):
+    journal = commanded(healthy_journal()).beats(PAIRS, (10.04, False), (20.06, True))
+    lapse = {"host": "a", "what": "cuts", "node": "n1", "detail": "the table is gone", "from": 6.0}
+    journal.add("lapsed", 7.0, to=None, **lapse)
+    journal.add("lapsed", 8.0, to=8.0, **lapse | difference)
+    assert fault(journal)[0].effective is verified
+
+
 def test_partition_is_unverified_if_one_direction_was_not_probed():
     found, verdict = fault(commanded(healthy_journal()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
     assert found.effective is None
