@@ -108,9 +108,12 @@ class Trial:
 
     def at(self, moment_s: float) -> None:
         """Wait until the timeline reaches this time."""
+        pause(moment_s - self.timeline_s())
+
+    def timeline_s(self) -> float:
         zero = self.wait_event("steady")
         began = datetime.fromisoformat(zero["wall"]).timestamp() - zero["t"]
-        pause(began + zero["zero"] + moment_s - time.clock_gettime(time.CLOCK_REALTIME))
+        return time.clock_gettime(time.CLOCK_REALTIME) - began - zero["zero"]
 
     def in_switch(self, *words: str) -> subprocess.CompletedProcess[str]:
         """Run a program of this host inside the network namespace where the cuts are."""

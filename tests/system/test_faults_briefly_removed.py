@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import subprocess
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -32,13 +31,12 @@ def remove_and_restore(
 ) -> tuple[float, float]:
     """Remove something during the faults and restore it. Return the period on the timeline."""
     live.at(4.5)
-    zero = time.monotonic() - 4.5
     take()
-    since = time.monotonic() - zero
+    since = live.timeline_s()
     pause(AWAY_S)
     assert live.events("model")[-1]["state"], "the faults ended before the test had removed them"
     put()
-    return since, time.monotonic() - zero
+    return since, live.timeline_s()
 
 
 def not_in_force(verdict: dict, names: set[str], span: tuple[float, float]) -> None:
