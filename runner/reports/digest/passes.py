@@ -64,7 +64,8 @@ def _outcome(fault: Record) -> str:
     if fault["kind"] in _ACTIONS:
         return "completed"
     if not fault.get("effective"):
-        return "never triggered"
+        is_partial = any(one.get("agrees") for one in fault.get("evidence", ()))
+        return "verified only in part" if is_partial else "never triggered"
     if fault.get("healed"):
         return "verified and healed"
     if fault["kind"] in _LASTING:
