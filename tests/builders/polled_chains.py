@@ -22,7 +22,10 @@ def main_chain(node: str, height: int, t: float) -> str:
 
 
 class PolledChains:
-    """Stands in for the driver and its link. ``tip`` gives a node's height at a time; None if it is down."""
+    """Stands in for the driver and its link. ``tip`` gives a node's height at a time; None if it is down.
+
+    ``final`` gives a node's ``finalized`` block at a time, for which there is no query by height.
+    """
 
     def __init__(
         self,
@@ -31,10 +34,13 @@ class PolledChains:
         *,
         fact: str = "finalized",
         by_height: bool = True,
+        final: Callable[[str, float], tuple[int, str] | None] | None = None,
         **keys: Any,
     ) -> None:
         paths = ["/tip", "/block/$height"] if by_height else ["/tip"]
         observe = [{"http": path, "facts": {fact: ["height", "hash"]}} for path in paths]
+        if final:
+            observe[0]["facts"]["finalized"] = ["final.0", "final.1"]
         nodes = {"count": 3, "run": ["x"], "ports": {"api": 80}}
         loaded = load(
             {"seatrial": 1, "network": {"driver": "local", "nodes": nodes, "observe": observe}, **keys}
@@ -43,7 +49,7 @@ class PolledChains:
         self.scenario, self.network, self.link = loaded.scenario, loaded.scenario.network, self
         self.nodes = describe_nodes(self.network)
         self.names = tuple(node.name for node in self.nodes)
-        self._block, self._tip, self._fact, self._heights = block, tip, fact, {}
+        self._block, self._tip, self._final, self._fact, self._heights = block, tip, final, fact, {}
         self.t, self.events = 0.0, []
         self.observation = Observation(self.scenario, self.names)
         self.observation.begin(self, swept=False)
@@ -74,7 +80,8 @@ class PolledChains:
         digest = self._block(node, height, self.t) if height <= tip else None
         if not isinstance(digest, str):
             return {"status": digest or 404}
-        return {"status": 200, "body": json.dumps({"height": height, "hash": digest})}
+        final = {"final": self._final(node, self.t)} if self._final else {}
+        return {"status": 200, "body": json.dumps({"height": height, "hash": digest, **final})}
 
     def run(self, until: float) -> PolledChains:
         """Take samples up to a time."""

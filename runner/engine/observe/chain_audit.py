@@ -108,7 +108,7 @@ class _NodeAudit:
         self._slots = chain.slots.fresh_copy()
         # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
         common_tip, other_shared_heights = shared[:1], shared[1:]
-        pre_fault_heights = chain.anchors.heights()
+        pre_fault_heights = chain.anchors.heights() + (chain.final.anchors.heights() if chain.final else [])
         heights = dict.fromkeys([*common_tip, *reversed(pre_fault_heights), *other_shared_heights])
         self._heights = [
             height for height in heights if chain.last_height is not None and height <= chain.last_height

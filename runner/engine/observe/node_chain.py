@@ -8,6 +8,7 @@ from typing import Any
 from runner.engine.observe.block_anchors import Anchors
 from runner.engine.observe.block_batches import BlockBatches
 from runner.engine.observe.empty_slots import EmptySlots
+from runner.engine.observe.final_heights import FinalHeights
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.reorg_tracer import ReorgTracer
@@ -40,6 +41,7 @@ class NodeChain:
         # A replaced head block is normal, so save such blocks only if the scenario checks for that.
         self._keeps_anchors = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
+        self.final: FinalHeights | None = None
         # Without a lookup, an anchor cannot be requested. The tracer then follows the lists of recent blocks.
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self._tracer = ReorgTracer() if needs_tracer else None
@@ -74,6 +76,8 @@ class NodeChain:
     def update(self, facts: Mapping[str, Any], t: float) -> None:
         """Update the chain from the node's current facts, and correct the blocks it returned by height."""
         self._update_tip(facts, t)
+        if self.final:
+            self.final.tip = block[0] if isinstance(block := facts.get("finalized"), list) else 0
         self._correct_lookups()
 
     def _update_tip(self, facts: Mapping[str, Any], t: float) -> None:
@@ -135,7 +139,7 @@ class NodeChain:
 
     def awaits_reread(self, t: float) -> bool:
         """Return whether any known block may have to be read again by ``t``."""
-        return self.anchors.due <= t or self._tracer is not None
+        return self.anchors.due <= t or self._tracer is not None or self.final is not None
 
     def confirmed(self, t: float) -> list[Point]:
         """Return the known blocks that the latest sample read again and found unchanged.
@@ -156,6 +160,8 @@ class NodeChain:
                 continue
             points = query.points(self.fact)
             confirmed.update(self.anchors.check(points, query.sent))
+            if self.final and query.definition.is_by_height:
+                self.final.anchors.check((one for one in points if one[0] <= self.final.tip), query.sent)
             if self._tracer:
                 confirmed.update(self._tracer.check(points, query.sent))
         if self._tracer and self._tracer.replaced:
@@ -184,6 +190,8 @@ class NodeChain:
         if self.tip is None:
             return None
         height = self.anchors.urgent_height(self.tip, t)
+        if height is None and self.final:
+            height = self.final.next_height(self.tip, t)
         self._anchors_first = not self._anchors_first
         if height is None and (self._anchors_first or self._tracer is None):
             height = self.anchors.routine_height(self.tip, t)
@@ -203,6 +211,14 @@ class NodeChain:
         block would otherwise go unnoticed.
         """
         return None if self.has_tip_query else self.tip
+
+
+def share_head_lookup(chains: Mapping[str, NodeChain]) -> None:
+    """Let one node's lookup for ``head`` read its final blocks too, unless they have a lookup in any unit."""
+    head, final = chains.get("head"), chains.get("finalized")
+    has_own = any(chain.lookup for fact, chain in chains.items() if fact.partition("_")[0] == "finalized")
+    if head and head.lookup and final and not has_own:
+        head.final = FinalHeights(final.anchors)
 
 
 def by_layer(chains: Mapping[str, NodeChain]) -> list[Mapping[str, NodeChain]]:

@@ -9,7 +9,7 @@ from typing import Any
 
 from runner.engine.observe.dependent_queries import DependentQuery
 from runner.engine.observe.logged_values import LoggedValues
-from runner.engine.observe.node_chain import NodeChain
+from runner.engine.observe.node_chain import NodeChain, share_head_lookup
 from runner.engine.observe.node_facts import (
     QueryState,
     WallOf,
@@ -39,6 +39,7 @@ class NodeRecord:
             if query.definition.is_by_height or fact == "finalized" or fact in watched.facts
         }
         self.chains = {fact: NodeChain(fact, self._polled, watched) for fact in sorted(chain_facts)}
+        share_head_lookup(self.chains)
         self._dependents = [
             DependentQuery(query, queries) for query in self._polled if query.definition.awaits_parameters
         ]

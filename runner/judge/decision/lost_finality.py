@@ -55,6 +55,7 @@ def _losses(view: View, fact: str) -> Iterator[Loss]:
             one.start,
             one.resumed,
             len(memory.decreases.get("height", ())),
+            len(memory.decreases.get(fact, ())),
             heads and len(heads.forked),
         )
         if (lost := memory.lost_heights.get(key)) is None:
@@ -69,6 +70,11 @@ def _losses(view: View, fact: str) -> Iterator[Loss]:
 
 def _lost_height(blackout: Blackout, fact: str, finality: Mapping[str, Series[float]]) -> float:
     final = _final_height(blackout, fact, finality.values())
+    replacements = (one for one in blackout.memory.decreases.get(fact, ()) if one.is_replacement)
+    if {
+        one.node for one in replacements if blackout.start < one.t <= blackout.end
+    } >= blackout.heights.keys():
+        return final
     below = {
         node: [t for t, height in reports_in(own, blackout.resumed, blackout.end) if height < final]
         for node, own in blackout.heights.items()

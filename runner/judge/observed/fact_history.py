@@ -29,7 +29,7 @@ from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
 from runner.judge.observed.reorgs import Reorgs
 from runner.judge.observed.sample_changes import Change, PointGroup, SampleChanges
 from runner.judge.observed.snapshot import GraphBaseline, Point, Snapshot
-from runner.judge.observed.stray_heads import stray_heads
+from runner.judge.observed.stray_heads import Stray, StrayHeads
 from runner.judge.observed.time_series import COUNTER_SUFFIX, Column, Series
 from runner.judge.observed.visibility import Visibility, resolution_s
 from runner.workload.history import WorkloadHistories
@@ -203,6 +203,7 @@ class FactHistory:
         """The prefix of a fact's key in the full history's ``late_intervals`` and ``possible_gaps_s``."""
         self._pairs: dict[tuple[str, str], Pairs] = {}
         """Fact and counter → the state of ``paired``."""
+        self._stray_heads = StrayHeads()
         self._until = 0.0
         """The time up to which the history is recorded."""
         self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
@@ -369,11 +370,24 @@ class FactHistory:
         self._record_replaced(t, fact, self.ledgers[fact].record_all(t, group.nodes, points, group.tip))
 
     def _record_stray_heads(self, t: float, grouped: SampleChanges) -> None:
-        if self.ledgers.keys() >= {"head", "finalized"} and (heads := self.ledgers["head"]).forked:
-            settled = t - resolution_s(self.sample_s) - self.visibility.poll_interval_s("head")
-            for group in (one for one in grouped.points() if one.name == "head"):
-                strays = stray_heads(group, heads, self.ledgers["finalized"], settled)
-                self._record_replaced(t, "finalized", strays)
+        if not ((heads := self.ledgers.get("head")) and (final := self.ledgers.get("finalized"))):
+            return
+        settled = t - resolution_s(self.sample_s) - self.visibility.poll_interval_s("head")
+        for group in (one for one in grouped.points() if one.name in ("head", "finalized")):
+            if not self.layers.of(group.nodes[0]).rereads_finality:
+                self._stray_heads.compare(group, final if group.name == "head" else heads)
+            if group.name == "head":
+                for stray in list(self._stray_heads.find(group, heads, final, settled)):
+                    self._record_stray_head(t, stray, final)
+
+    def _record_stray_head(self, t: float, stray: Stray, final: Ledger) -> None:
+        node, height, old, new = stray
+        final.flush()
+        if final.latest.get(node, {}).get(height) == old:
+            self._record_replaced(t, "finalized", [(node, [(height, old, new)])])
+        is_final = height <= (self.number("finalized", node, t) or -1)
+        if is_final and not self.layers.of(node).rereads_finality:
+            final.record(t, node, [(height, new)], None)
 
     def _record_replaced(self, t: float, fact: str, by_node: Iterable[tuple[str, Replaced]]) -> None:
         for node, replaced in by_node:

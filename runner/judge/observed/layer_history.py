@@ -21,6 +21,7 @@ _OWN = frozenset(
             "_highest",
             "lost_heights",
             "_pairs",
+            "_stray_heads",
             "decreases",
             "by_layer",
         ),

@@ -3,25 +3,43 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from math import inf
+from typing import NamedTuple
 
-from runner.judge.observed.block_ledger import Ledger, Replaced
+from runner.judge.observed.block_ledger import Ledger
 from runner.judge.observed.sample_changes import PointGroup
 from runner.judge.observed.snapshot import EMPTY
 
+ALIKE = 2
+"""So many common blocks show that two facts name blocks alike. Checkpoint 1 may be block 1 by chance."""
 
-def stray_heads(
-    group: PointGroup, heads: Ledger, final: Ledger, settled: float
-) -> Iterator[tuple[str, Replaced]]:
-    """Yield the blocks that these heads replace at a node, if it had finalized them by ``settled``.
 
-    The facts may differ in their unit or hash, so a final block counts only if it was also seen as a head.
-    """
-    for height, digest in group.points():
-        reports = final.reports.get(height)
-        if not reports or digest in reports or digest == EMPTY:
-            continue
-        final.flush()
-        for node in group.nodes:
-            old = final.latest.get(node, {}).get(height, EMPTY)
-            if old != EMPTY and old in heads.reports[height] and reports[old][node] <= settled:
-                yield node, [(height, old, digest)]
+class Stray(NamedTuple):
+    """The head ``new`` at a height at which the node had finalized ``old``."""
+
+    node: str
+    height: int
+    old: str
+    new: str
+
+
+class StrayHeads:
+    """``head`` and ``finalized`` may differ in their unit or hash, until common blocks show otherwise."""
+
+    def __init__(self) -> None:
+        self._common: set[int] = set()
+
+    def compare(self, group: PointGroup, other: Ledger) -> None:
+        """Note the blocks of one fact that the ``other`` has too."""
+        if len(self._common) < ALIKE:
+            blocks = (one for one in group.points() if one[0] > 0 and one[1] != EMPTY)
+            self._common.update(at for at, digest in blocks if digest in other.reports.get(at, ()))
+
+    def find(self, group: PointGroup, heads: Ledger, final: Ledger, settled: float) -> Iterator[Stray]:
+        """Yield the blocks that these heads replace at a node, if it had finalized them by ``settled``."""
+        for height, new in group.points():
+            are_alike = height > 0 and len(self._common) >= ALIKE
+            for old, by in final.reports.get(height, {}).items():
+                if old != new and EMPTY not in (old, new) and (are_alike or old in heads.reports[height]):
+                    nodes = (node for node in group.nodes if by.get(node, inf) <= settled)
+                    yield from (Stray(node, height, old, new) for node in nodes)

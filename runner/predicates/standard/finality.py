@@ -38,7 +38,7 @@ class RegainsFinality(NeverBack):
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Nodes that are silent until a new chain has outgrown the old one show no rollback."""
         if may_hide_loss(view, self.fact):
-            reason = "all nodes restarted, and no query by $height reads 'finalized' again"
+            reason = "all nodes restarted, and no query by $height gives 'finalized'"
             yield NotChecked("older final blocks", reason, "left_out")
 
     def _rollback(self, view: View, decrease: Decrease) -> str:

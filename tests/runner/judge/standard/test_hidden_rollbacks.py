@@ -125,3 +125,15 @@ def test_nodes_without_a_final_block_do_not_agree_on_one(seed):
     expect = [{"name": "same", "after": "fault", "within": "5s", "that": {"agree": "finalized"}}]
     result = verdict_of(facts, step="blackout", keys={"expect": expect})
     assert [one.verdict for one in result.expectations if one.name == "same"] == ["unknown"]
+
+
+def test_a_single_final_block_that_every_node_replaces_is_a_conflict(seed):
+    top = int(2 * START) - 4 - seed
+
+    def facts(t, node):
+        height = top + int(2 * max(0, t - HEAL - 2)) if t > HEAL else min(top, int(2 * t))
+        block = [height, f"{height}{t > HEAL}"]
+        final = None if t > HEAL and height == top else block
+        return {"height": height + (t < HEAL), "head": block, "finalized": final, "state": [height, "s"]}
+
+    assert failed(verdict_of(facts, step="blackout")) >= {"never_back", "no_conflict"}
