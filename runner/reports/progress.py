@@ -383,13 +383,10 @@ class ProgressReporter:
     def _on_lapsed(self, event: Event) -> list[ProgressLine]:
         """Report that a fault was not active for some time although it should have been."""
         node = f" of {event['node']}" if event.get("node") else ""
-        return [
-            self._line(
-                f"fault interrupted: {event.get('what')}{node}: {event.get('detail', '')}",
-                "bad",
-                event.get("from"),
-            )
-        ]
+        start, end = event.get("from"), event.get("to")
+        length = "" if start is None or end is None else f" (for {end - start:.1f} s)"
+        text = f"fault interrupted: {event.get('what')}{node}: {event.get('detail', '')}{length}"
+        return [self._line(text, "bad", start)]
 
     def _on_trigger(self, event: Event) -> list[ProgressLine]:
         """Report whether a step's trigger condition was met in time."""

@@ -156,6 +156,7 @@ def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
             event(9, "lapsed", what="cuts", node=None, **{"from": 8.0, "to": None}, detail="rules gone"),
             "fault interrupted: cuts",
         ),
+        (event(9, "lapsed", what="cuts", **{"from": 6.5, "to": 9.0}), "(for 2.5 s)"),
         (event(9, "trigger", step="late", when="x", met=False), "late: its condition was not met in time"),
         (event(9, "heal", why="interrupt"), "healing everything (interrupt)"),
         (event(9, "healed", left=["qdisc on eth0"]), "NOT HEALED: qdisc on eth0"),
