@@ -56,11 +56,13 @@ class NotChecked:
         "open_outage",
         "unused",
         "left_out",
+        "suspected",
     ] = "unobserved"
     """Whether the network file gives the check nothing to examine, the chain stood still although no preset
     says that it may, a fault was never healed, a version was never stopped gracefully, there was an
     outage while faults impaired every quorum, the faults never put the check to the test, a fault ended
-    during an outage, no check uses a declared fact, or a check that passed left a part out.
+    during an outage, no check uses a declared fact, a check that passed left a part out, or there are signs
+    of damage, but no proof.
     """
     fact: str = ""
 

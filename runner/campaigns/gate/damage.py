@@ -53,6 +53,9 @@ def no_damage(results: Sequence[Result]) -> Rule:
     rule = Rule(DAMAGE)
     for result in results:
         rule.failures += [f"{result.trial}: {incident.text}" for incident in result.damage]
+        rule.gaps += [
+            f"{result.trial}: {one.reason}" for one in result.not_checked if one.cause == "suspected"
+        ]
         early = [one.text for one in result.incidents if one.kind == "crash" and not one.waived]
         if result.crashed_at_start or (early and not result.counts):
             rule.gaps.append(f"{result.trial}: a node crashed at start-up: {[*early, *result.reasons][0]}")

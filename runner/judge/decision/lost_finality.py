@@ -8,25 +8,42 @@ from typing import NamedTuple
 
 from runner.judge.decision.blackouts import Blackout, all_down, blackouts, reports_in
 from runner.judge.decision.view import View
+from runner.judge.findings.advice import LOOKUP
+from runner.judge.findings.evidence import Gap
 from runner.judge.observed.snapshot import EMPTY
 from runner.judge.observed.time_series import Series
+from runner.records.standard_checks import NotChecked
 
 
 class Loss(NamedTuple):
-    """A blackout after which all nodes were below the height ``final``, and finalized another chain."""
+    """A blackout after which all nodes were below the height ``final``, and seem to have made it again."""
 
     blackout: Blackout
     final: float
+    is_proven: bool
+    """Whether hashes show it. The pace alone may also be that of a slow replay."""
 
     def describe(self, view: View) -> str:
         """Say what the nodes did."""
         restart = view.at(self.blackout.start)
-        return f"lost final block {self.final:.15g} in the restart at {restart}, and finalized another"
+        text = f"lost final block {self.final:.15g} in the restart at {restart}"
+        return f"{text}, and finalized another" if self.is_proven else f"{text}, or replayed it slowly"
+
+    def gap(self, view: View, fact: str) -> Gap:
+        """Say what would decide an unproven loss."""
+        return Gap(f"the nodes {self.describe(view)}", LOOKUP.format(fact))
 
 
 def first_loss(view: View, fact: str) -> Loss | None:
-    """Return the window's first loss, if ``fact`` gives final blocks that no query reads again."""
-    return next(_losses(view, fact), None) if view.memory.decreases.get("height") else None
+    """Return the window's first loss of final blocks that no query reads again. A proven one goes first."""
+    losses = _losses(view, fact) if view.memory.decreases.get("height") else ()
+    return max(losses, key=lambda loss: loss.is_proven, default=None)
+
+
+def suspicions(view: View, fact: str) -> Iterator[NotChecked]:
+    """Yield an unproven loss, which no repeat of the trial may replace."""
+    if (loss := first_loss(view, fact)) and not loss.is_proven:
+        yield NotChecked("final blocks", f"the nodes {loss.describe(view)}", "suspected")
 
 
 def may_hide_loss(view: View, fact: str) -> bool:
@@ -65,15 +82,12 @@ def _losses(view: View, fact: str) -> Iterator[Loss]:
             ):
                 memory.lost_heights[key] = lost
         if lost:
-            yield Loss(one, lost)
+            yield Loss(one, lost, _all_replaced(one, fact) or min(one.replaced(), default=inf) <= lost)
 
 
 def _lost_height(blackout: Blackout, fact: str, finality: Mapping[str, Series[float]]) -> float:
     final = _final_height(blackout, fact, finality.values())
-    replacements = (one for one in blackout.memory.decreases.get(fact, ()) if one.is_replacement)
-    if {
-        one.node for one in replacements if blackout.start < one.t <= blackout.end
-    } >= blackout.heights.keys():
+    if _all_replaced(blackout, fact):
         return final
     below = {
         node: [t for t, height in reports_in(own, blackout.resumed, blackout.end) if height < final]
@@ -85,7 +99,24 @@ def _lost_height(blackout: Blackout, fact: str, finality: Mapping[str, Series[fl
     if len(replaced) > 1 and min(replaced) <= final:  # a single difference may be an orphan
         return final
     is_reported = any(own.at(t) for node, own in finality.items() for t in below[node])
-    return final if not is_reported and blackout.has_remade(final) else 0
+    has_returned = any(_has_returned(blackout, fact, node, below[node][0]) for node in finality)
+    return final if not (is_reported or has_returned) and blackout.has_remade(final) else 0
+
+
+def _all_replaced(blackout: Blackout, fact: str) -> bool:
+    later = (one for one in blackout.memory.decreases.get(fact, ()) if blackout.start < one.t <= blackout.end)
+    return {one.node for one in later if one.is_replacement} >= blackout.heights.keys()
+
+
+def _has_returned(blackout: Blackout, fact: str, node: str, fell_at: float) -> bool:
+    """Return whether the node has shown its last final block again, with the same hash."""
+    memory, own = blackout.memory, blackout.memory.series(fact)[node]
+    last = max((number for _, number in reports_in(own, -inf, fell_at)), default=0)
+    hashes = memory.ledgers[fact].reports.get(int(last), {}) if last and fact in memory.ledgers else {}
+    return len(hashes) == 1 and (
+        any(number == last for _, number in reports_in(own, fell_at, blackout.end))
+        or memory.confirmations[fact, node].last_read((int(last), next(iter(hashes)))) > fell_at
+    )
 
 
 def _final_height(blackout: Blackout, fact: str, finality: Collection[Series[float]]) -> float:

@@ -58,6 +58,10 @@ class Confirmations:
         self._reread_times[point] = t
         self._denials.pop(point, None)
 
+    def last_read(self, point: Point) -> float:
+        """Return when a block was last found unchanged; -inf if never."""
+        return self._reread_times.get(point, -inf)
+
     def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
         restart = max(memory.restarts.get(node, ()), default=-inf)

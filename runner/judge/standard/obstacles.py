@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from runner.judge.decision.view import View
+from runner.judge.findings.advice import LOOKUP
 from runner.judge.observed.block_ledger import Ledger
 from runner.judge.signals.expressions import predicates
 from runner.records.standard_checks import NotChecked
@@ -72,7 +73,7 @@ def incomparable_facts(scenario: Scenario, view: View) -> Iterator[str]:
 
 def comparison_advice(fact: str, *, can_keep_up: bool = True) -> str:
     """Return the lines that let the nodes' blocks be compared."""
-    lookup = f"add a query by $height to 'observe', with facts: {{{fact}: [$height, HASH]}}"
+    lookup = LOOKUP.format(fact)
     if can_keep_up:
         return f"add 'every: {FASTEST_POLL_S * 1000:g}ms' to the query for '{fact}', or {lookup}"
     return lookup

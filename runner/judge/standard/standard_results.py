@@ -35,13 +35,15 @@ def merged(
     results = tuple(results)
     by_severity = sorted(results, key=lambda one: -SEVERITY[Answer(one.verdict)])
     worst = {one.name: one for one in by_severity if one.standard}
+    held = {name for name, one in worst.items() if one.verdict == "held"}
+    found = list(omissions.of_passes(windows, index, untriggered))
+    suspected = {name: one for name, one in found if one.cause == "suspected"}
+    omitted = [*((name, one) for name, one in found if name in held), *suspected.items()]
     lacking = {
         name: one
         for name, one in checks.if_observed.items()
-        if name in worst and worst[name].verdict == "unknown"
+        if name in worst and worst[name].verdict == "unknown" and name not in suspected
     }
-    held = {name for name, one in worst.items() if one.verdict == "held"}
-    omitted = [(name, one) for name, one in omissions.of_passes(windows, index, untriggered) if name in held]
     lacking |= {name: one for name, one in omitted if one.check in STANDARD}
     kept = (
         one for one in results if not one.standard or (one is worst[one.name] and one.name not in lacking)

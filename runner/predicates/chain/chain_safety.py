@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from math import inf
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
@@ -12,7 +12,7 @@ from pydantic import Field
 
 from faults.bounds import is_point
 from runner.judge.decision import observations, relations, time_alignment
-from runner.judge.decision.lost_finality import first_loss
+from runner.judge.decision.lost_finality import first_loss, suspicions
 from runner.judge.findings.advice import BY_HEIGHT, MAP_POINT, MORE_HEIGHTS
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import names, parse_share
@@ -24,6 +24,7 @@ from runner.predicates.chain.chain_comparison import ChainComparison, Disagreeme
 from runner.predicates.chain.stored_finality import lost_only_unstored
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.records.cause import Cause
+from runner.records.standard_checks import NotChecked
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
@@ -311,6 +312,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         conflicts = _conflicts(ledger, targets, compared_nodes)
         if not conflicts:
             if (loss := first_loss(view, self.fact)) and not targets.isdisjoint(loss.blackout.heights):
+                if not loss.is_proven:
+                    return Evidence(gaps=(loss.gap(view, self.fact),))
                 cause = Cause(nodes=tuple(loss.blackout.heights), height=int(loss.final))
                 return Evidence(counterexample=f"the nodes {loss.describe(view)}", causes=(cause,))
             return self._coverage_evidence(view, ledger, compared_nodes)
@@ -338,6 +341,10 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             unit="heights",
             causes=(Cause(kind="fork", height=height, seen=seen),),
         )
+
+    def omissions(self, view: View) -> Iterator[NotChecked]:
+        """Report a suspected loss here too, since ``never_back`` may be waived."""
+        return suspicions(view, self.fact)
 
     def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Build the evidence for a run in which no conflicting hashes were found.
@@ -537,6 +544,8 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         rollbacks = [(one.node, text) for one in self._decreases(view) if (text := self._rollback(view, one))]
         if not rollbacks and (loss := first_loss(view, self.fact)):
             rollbacks = [(node, loss.describe(view)) for node in nodes if node in loss.blackout.heights]
+            if rollbacks and not loss.is_proven:
+                return Evidence(gaps=(loss.gap(view, self.fact),))
         decreased_nodes = {decrease.node for decrease in all_decreases}
         # If two nodes had different blocks at height 5, but the same block at height 8, one of them must have
         # replaced its block at height 5. It is unknown which one, so both get a gap.

@@ -62,6 +62,12 @@ def test_no_allowance_excuses_a_halt_under_slow_links(outcome):
     assert decide(lenient, results("s", outcome, not_checked=halt) + others).answer == "cannot tell"
 
 
+@pytest.mark.parametrize(("cause", "answer"), [("suspected", "cannot tell"), ("left_out", "launch")])
+def test_no_repeat_replaces_a_trial_with_suspected_damage(cause, answer):
+    first = results("s", "?", not_checked=(NotChecked("final blocks", "lost, or replayed", cause),))
+    assert decide(gate("s", inconclusive=1, format=2), first + results("s", "+", first=2)).answer == answer
+
+
 def test_a_copy_of_the_released_gate_tries_each_version_and_warns_that_it_spares_them(tmp_path):
     nodes = {"count": 3, "versions": {"b": {"run": ["b"]}, "c": {"run": ["c"]}}}
     standard = read_gate(RELEASED / "gate.yaml", network=network_file(tmp_path, nodes, observe="etcd")).gate

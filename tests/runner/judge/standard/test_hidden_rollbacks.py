@@ -52,17 +52,26 @@ def verdict(
     )
 
 
+def outcomes(result):
+    found = {one.name: one.verdict for one in result.expectations}
+    both = found.get("no rollback"), found.get("no conflict")
+    assert any(one.cause == "suspected" for one in result.not_checked) is ("unknown" in both)
+    return both
+
+
 @pytest.mark.parametrize("hashes", WITH_HASH)
 @pytest.mark.parametrize("behaviour", [full("starts again"), "loses its tail"])
-def test_a_new_chain_is_a_rollback(seed, behaviour, hashes):
-    assert "never_back" in failed(verdict(seed, behaviour, hashes))
+def test_a_new_chain_is_a_rollback_if_heads_prove_it_and_otherwise_undecided(seed, behaviour, hashes):
+    rollback, _ = outcomes(verdict(seed, behaviour, hashes))
+    assert rollback == ("violated" if "head" in WITH_HASH[hashes] else "unknown")
 
 
 @pytest.mark.parametrize("hashes", ["both", "final"])
 def test_a_new_chain_is_a_conflict_too_so_that_no_waiver_of_rollbacks_hides_it(seed, hashes):
     waive = {"check": "never_back", "steps": "fault", "reason": "unflushed blocks"}
     result = verdict(seed, "starts again", hashes, epoch=8, keys={"waive": [waive]})
-    assert failed(result) & {"never_back", "no_conflict"} == {"no_conflict"}
+    assert "never_back" not in failed(result)
+    assert outcomes(result)[1] == ("violated" if hashes == "both" else "unknown")
 
 
 def test_one_node_that_builds_below_its_final_block_and_returns_causes_no_conflict(seed):
@@ -89,7 +98,7 @@ def test_hashes_show_a_new_chain_that_grows_as_fast_as_a_replay(seed):
     "variant", [{"placeholder": 0}, {"crashes_again": "late"}, {"crashes_again": "at once"}], ids=str
 )
 def test_neither_height_0_nor_a_second_crash_hides_the_conflict(seed, variant):
-    assert "no_conflict" in failed(verdict(seed, "starts again", "final", epoch=8, **variant))
+    assert outcomes(verdict(seed, "starts again", "final", epoch=8, **variant))[1] == "unknown"
 
 
 def test_a_hash_gives_the_height_of_a_final_block_that_is_numbered_by_epoch(seed):
@@ -103,12 +112,19 @@ def test_a_lost_tip_is_not_final_because_final_blocks_have_higher_numbers(seed, 
     assert not failed(result) & {"never_back", "no_conflict"}
 
 
-@pytest.mark.parametrize(("behaviour", "outcome"), [("starts again", "violated"), full("replays", "held")])
-def test_conditions_in_expect_find_the_same_losses(seed, behaviour, outcome):
+@pytest.mark.parametrize(
+    ("behaviour", "hashes", "outcome"),
+    [
+        ("starts again", "both", "violated"),
+        ("starts again", "final", "unknown"),
+        full("replays", "final", "held"),
+    ],
+)
+def test_conditions_in_expect_find_the_same_losses(seed, behaviour, hashes, outcome):
     expect = [{"name": name, "always": {name: "finalized"}} for name in ("never_back", "no_conflict")]
-    result = verdict(seed, behaviour, "final", epoch=8, keys={"expect": expect})
-    outcomes = {one.name: one.verdict for one in result.expectations}
-    assert outcomes["never_back"] == outcomes["no_conflict"] == outcome
+    result = verdict(seed, behaviour, hashes, epoch=8, keys={"expect": expect})
+    found = {one.name: one.verdict for one in result.expectations}
+    assert found["never_back"] == found["no_conflict"] == outcome
 
 
 def test_the_note_needs_no_height(seed):
@@ -137,3 +153,15 @@ def test_a_single_final_block_that_every_node_replaces_is_a_conflict(seed):
         return {"height": height + (t < HEAL), "head": block, "finalized": final, "state": [height, "s"]}
 
     assert failed(verdict_of(facts, step="blackout")) >= {"never_back", "no_conflict"}
+
+
+@pytest.mark.parametrize(("shown", "outcome"), [(0, "held"), (1, "unknown")])
+def test_a_slow_replay_is_no_loss_if_the_last_final_block_returns(seed, shown, outcome):
+    top = int(2 * START) - 1
+
+    def facts(t, node):
+        height = seed + int(2 * (t - HEAL)) if t > HEAL else min(top, int(2 * t))
+        is_hidden = t > HEAL and height <= top and height != top + shown
+        return {"height": height, "finalized": None if is_hidden else [height, f"{height}"], "state": ...}
+
+    assert outcomes(verdict_of(facts, step="blackout")) == (outcome, outcome)
