@@ -82,7 +82,7 @@ def _losses(view: View, fact: str) -> Iterator[Loss]:
             ):
                 memory.lost_heights[key] = lost
         if lost:
-            yield Loss(one, lost, _all_replaced(one, fact) or min(one.replaced(), default=inf) <= lost)
+            yield Loss(one, lost, _all_replaced(one, fact) or _has_other_heads(one, lost))
 
 
 def _lost_height(blackout: Blackout, fact: str, finality: Mapping[str, Series[float]]) -> float:
@@ -95,12 +95,16 @@ def _lost_height(blackout: Blackout, fact: str, finality: Mapping[str, Series[fl
     }
     if not all(below.values()):
         return 0
-    replaced = blackout.replaced()
-    if len(replaced) > 1 and min(replaced) <= final:  # a single difference may be an orphan
+    if _has_other_heads(blackout, final):
         return final
     is_reported = any(own.at(t) for node, own in finality.items() for t in below[node])
     has_returned = any(_has_returned(blackout, fact, node, below[node][0]) for node in finality)
     return final if not (is_reported or has_returned) and blackout.has_remade(final) else 0
+
+
+def _has_other_heads(blackout: Blackout, final: float) -> bool:
+    replaced = blackout.replaced()
+    return len(replaced) > 1 and min(replaced) <= final  # a single difference may be an orphan
 
 
 def _all_replaced(blackout: Blackout, fact: str) -> bool:

@@ -370,8 +370,9 @@ class FactHistory:
         self._record_replaced(t, fact, self.ledgers[fact].record_all(t, group.nodes, points, group.tip))
 
     def _record_stray_heads(self, t: float, grouped: SampleChanges) -> None:
-        if not ((heads := self.ledgers.get("head")) and (final := self.ledgers.get("finalized"))):
+        if not self.ledgers.keys() >= {"head", "finalized"}:
             return
+        heads, final = self.ledgers["head"], self.ledgers["finalized"]
         settled = t - resolution_s(self.sample_s) - self.visibility.poll_interval_s("head")
         for group in (one for one in grouped.points() if one.name in ("head", "finalized")):
             if not self.layers.of(group.nodes[0]).rereads_finality:
