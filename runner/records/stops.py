@@ -22,7 +22,8 @@ class StopVerdict:
     forced: bool
     """Whether Seatrial or the platform sent SIGKILL."""
     outcome: StopOutcome
-    """``interrupted``: by a ``kill``, a planned exit or the end of the run. ``unknown``: possibly a crash."""
+    """``interrupted``: by a ``kill``, a planned exit, the node's replacement or the end of the run.
+    ``unknown``: possibly a crash."""
     log_line: str = ""
     """The panic that the node logged."""
     overdue: bool = False

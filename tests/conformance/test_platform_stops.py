@@ -37,13 +37,17 @@ def call(*argv, **options):
     return subprocess.run(argv, capture_output=True, check=True, **options).stdout.decode()
 
 
-def verdict_of(folder, network, *, prefix=(), **rules):
+def run(folder, network, *, prefix=(), **rules):
     (folder / "trial.yaml").write_text(json.dumps({"seatrial": 1, "network": network, **RULES, **rules}))
     argv = [*prefix, *COMMAND, "run", folder / "trial.yaml", "--json", "--out", folder / "runs"]
     env = {**os.environ, "SEATRIAL_STATE": str(folder / "state")}
     ended = subprocess.run(argv, cwd=ROOT, env=env, capture_output=True, text=True, check=False)
     assert ended.returncode in (0, 1, 3), ended.stdout + ended.stderr
-    verdict = json.loads(ended.stdout)
+    return json.loads(ended.stdout)
+
+
+def verdict_of(folder, network, **options):
+    verdict = run(folder, network, **options)
     assert {(fault["effective"], fault["healed"]) for fault in verdict["faults"]} == {(True, True)}, verdict[
         "reasons"
     ]
@@ -98,12 +102,12 @@ def test_a_restart_policy_does_not_shorten_a_kill_on_docker(docker, tmp_path):  
     )
 
 
-def manifests(names):
+def manifests(names, kind="StatefulSet"):
     objects = []
     for name in names:
         container = {"name": "node", "image": counter.image(name), "command": counter.command(name)}
         container["lifecycle"] = {"preStop": {"exec": {"command": counter.hook()}}} if name == "hook" else {}
-        objects.append(workload("StatefulSet", name, pod := {"containers": [container]}))
+        objects.append(workload(kind, name, pod := {"containers": [container]}))
         pod["terminationGracePeriodSeconds"] = TIMEOUT_S
     return yaml.safe_dump_all(objects)
 
@@ -118,14 +122,14 @@ def namespace(cluster, monkeypatch):
         yield name
 
 
-def pod_network(cluster, namespace, folder, names, kind):
-    groups = [{"group": name, "find": {"statefulset": name, "container": "node"}} for name in names]
+def pod_network(cluster, namespace, folder, names, kind, owner="StatefulSet"):
+    groups = [{"group": name, "find": {owner.lower(): name, "container": "node"}} for name in names]
     agent = {"image": images.NODE, "namespace": namespace}
     network = {"driver": "kubernetes", "context": cluster.context, "agent": agent, "nodes": groups}
     if kind == "deployed":
         (folder / "all.yaml").write_text(manifests(names))
         return {**network, "deploy": {"manifests": "all.yaml"}}
-    cluster.apply(manifests(names), namespace)
+    cluster.apply(manifests(names, owner), namespace)
     cluster.ready(namespace, len(names))
     return {**network, "namespace": namespace, "restart": "pod" if kind == "replaced" else "container"}
 
@@ -155,6 +159,24 @@ def test_stops_on_kubernetes(cluster, namespace, tmp_path, kind):
     if kind == "existing":  # the API does not show STOPSIGNAL
         network["nodes"][-1]["stop"] = {"signal": "int"}
     assert codes_of(verdict_of(tmp_path, network)) == IN_CONTAINERS
+
+
+@pytest.mark.cluster
+def test_the_successor_of_a_deployment_s_pod_does_not_end_its_stop(cluster, namespace, tmp_path):
+    network = pod_network(cluster, namespace, tmp_path, IN_CONTAINERS, "replaced", "Deployment")
+    assert codes_of(verdict_of(tmp_path, network)) == IN_CONTAINERS
+
+
+@pytest.mark.cluster
+def test_a_successor_that_runs_during_the_stop_escapes_a_partition(cluster, namespace, tmp_path):
+    network = pod_network(cluster, namespace, tmp_path, ["plain", "shell"], "replaced", "Deployment")
+    timeline = [
+        {"at": "1s", "for": "25s", "isolate": "shell", "name": "cut"},
+        {"at": "3s", "restart": {"of": "shell", "signal": "term"}},
+    ]
+    cut = run(tmp_path, network, timeline=timeline)["faults"][0]
+    assert cut["effective"] is not True
+    assert [one["agrees"] for one in cut["evidence"] if "reapplied" in one["what"]] == [False]
 
 
 @pytest.mark.cluster

@@ -144,7 +144,7 @@ class NodeTracker:
 
         def on_faults_removed(problems: list[str]) -> None:
             """Make the nodes peers once the pending operations on processes have finished."""
-            self._nodes.when_quiet(partial(make_peers, problems))
+            self._nodes.when_quiet(partial(make_peers, problems), nodes=nodes)
 
         self._timeline.exclude_nodes(names, on_faults_removed)
 

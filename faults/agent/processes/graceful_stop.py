@@ -107,7 +107,7 @@ class GracefulStop:
         killed = self._task.killed | ({program, self._roles.main} if has_timed_out else set())
         # A process that had just exited by itself may still have been sent SIGKILL.
         fields["forced"] = any(self._codes.get(pid, 0) in _KILLED for pid in killed)
-        if fields["forced"] and self._task.is_overruled:
+        if (fields["forced"] and self._task.is_overruled) or is_alive(self._roles.main):
             fields["interrupted"] = True
         if others := [[self._roles.names[pid], code] for pid, code in self._codes.items() if pid != program]:
             fields["others"] = others

@@ -554,10 +554,13 @@ class Nodes:
         task.done = on_finished
         self._begin_task(node, task)
 
-    def when_quiet(self, then: Callable[[], None], patience_s: float = 5.0) -> None:
+    def when_quiet(
+        self, then: Callable[[], None], patience_s: float = 5.0, *, nodes: Iterable[Node] | None = None
+    ) -> None:
         """Call ``then`` when attached nodes have no pending operations, or after ``patience_s``.
 
-        Attached nodes outlive the agent, so it must leave them in their desired state.
+        Attached nodes outlive the agent, so it must leave them in their desired state. This cuts their
+        graceful stops short, so limit ``nodes`` to those that the agent is about to release.
         """
 
         def has_pending_operation(node: Node) -> bool:
@@ -566,13 +569,15 @@ class Nodes:
             awaits_agent_restart = node.on_external_start is not None and node.startable
             return node.task is not None or node.starting or awaits_agent_restart
 
-        attached_nodes = [node for node in self.all.values() if node.location.is_discovered]
+        released = self.all.values() if nodes is None else nodes
+        attached_nodes = [node for node in released if node.location.is_discovered]
         for node in attached_nodes:
             if isinstance(node.task, TerminateTask) and node.task.force_at > now() + _LAST_STOP_S:
                 node.task.force_at, node.task.is_overruled = now() + _LAST_STOP_S, True
         busy = any(has_pending_operation(node) for node in attached_nodes)
         if busy and patience_s > 0:
-            self._loop.after(_MAX_POLL_S, partial(self.when_quiet, then, patience_s - _MAX_POLL_S))
+            again = partial(self.when_quiet, then, patience_s - _MAX_POLL_S, nodes=attached_nodes)
+            self._loop.after(_MAX_POLL_S, again)
         else:
             then()
 

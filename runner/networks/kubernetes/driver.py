@@ -146,7 +146,12 @@ class KubernetesDriver(FoundDriver):
         if "deployment" in self.network.place:  # this run deployed the pods, so any earlier exit counts
             audit.report_deployment_exits(exits.exited_nodes)
         self._watcher = PodWatcher(
-            self._cluster, self._namespace, self._discovered, self._pod_changed, exits.update
+            self._cluster,
+            self._namespace,
+            self._discovered,
+            self._pod_changed,
+            exits.update,
+            stopping=self._deleted_in_stop,
         )
         self.link.awaits_probe_kill = partial(exits.awaits_probe_kill, self._watcher.pod_of)
 

@@ -6,7 +6,7 @@ If the watch fails, all pods are listed again so that no change is missed.
 from __future__ import annotations
 
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Container
 
 from runner.networks.base import NetworkError
 from runner.networks.kubernetes.api_client import PODS, Cluster
@@ -22,7 +22,8 @@ class PodWatcher:
     """A background thread that calls ``changed(node, pod)`` when a pod or its containers change.
 
     ``pod`` is None if the pod was deleted and has no replacement yet. ``updated(node, pod)`` is called first,
-    for every new status of a node's pod.
+    for every new status of a node's pod. A node in ``stopping`` keeps its pod until that is gone, although a
+    Deployment starts the successor at once.
     """
 
     def __init__(
@@ -32,8 +33,9 @@ class PodWatcher:
         found: DiscoveredPods,
         changed: Callable[[str, Pod | None], None],
         updated: Callable[[str, Pod], None] = lambda node, pod: None,
+        stopping: Container[str] = (),
     ) -> None:
-        self._updated = updated
+        self._updated, self._stopping = updated, stopping
         self._cluster, self._namespace, self._changed = cluster, namespace, changed
         self._nodes = dict(found.pods)
         self._node_of = {pod.uid: name for name, pod in found.pods.items()}
@@ -93,7 +95,7 @@ class PodWatcher:
             return
         previous, self._nodes[name] = self._nodes[name], pod
         # The node has lost its pod. A spare pod, which a rollout started early, may now take its place.
-        is_going_away = is_deleted or pod.leaving
+        is_going_away = is_deleted or (pod.leaving and name not in self._stopping)
         if is_going_away and name not in self._lost:
             self._lost.append(name)
             for spare in list(self._spare.values()):

@@ -71,7 +71,7 @@ class StoppedEvent(FromHost):
     """That of the node's program, which may run under a wrapper script."""
     forced: bool
     interrupted: NotRequired[bool]
-    """A later ``kill`` fault or the end of the run asked for the SIGKILL."""
+    """A later ``kill`` or the end of the run asked for the SIGKILL, or the node was replaced first."""
     others: NotRequired[Sequence[Sequence[Any]]]
     """The node's other processes, each as ``[program, code]``."""
     text: NotRequired[str]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -179,3 +180,30 @@ def test_cross_host_connection_is_reported_by_both_agents(network: ExternalNetwo
         assert [s[0][:2] for s in seen] == [["n1", "n3"], ["n3", "n1"]]
     finally:
         streams.close()
+
+
+@pytest.fixture
+def stopping(network: ExternalNetwork) -> Iterator[FoundAgent]:
+    """An agent whose node n1 ignores SIGTERM, and has just begun a stop with a timeout of 4 s."""
+    pidfile = network.pidfiles["n1"]
+    pidfile.unlink()
+    script = f"trap '' TERM; echo $$ > {pidfile}; exec sleep 60"
+    argv = ["nsenter", f"--net=/run/netns/{network.netns['n1']}", "sh", "-c", script]
+    with subprocess.Popen(argv, start_new_session=True) as process, FoundAgent() as agent:
+        assert wait_for(lambda: pidfile.exists() and pidfile.read_text())
+        agent.attach(network, "n1", "n2", stop_s=4)
+        agent.change(1, {"status": {"n1": {"is": "down", "signal": "term"}}})
+        agent.event("stopping", node="n1")
+        yield agent
+        process.kill()
+
+
+def test_a_node_that_leaves_its_host_does_not_shorten_the_stop_of_another(stopping: FoundAgent) -> None:
+    stopping.ask("leave", nodes=["n2"])
+    stopped = stopping.event("stopped", node="n1")
+    assert (stopped["forced"], stopped.get("interrupted")) == (True, None)
+
+
+def test_a_stop_is_interrupted_if_its_process_is_released_alive(stopping: FoundAgent) -> None:
+    stopping.ask("refind", nodes={"n1": None})
+    assert stopping.event("stopped", node="n1").get("interrupted")

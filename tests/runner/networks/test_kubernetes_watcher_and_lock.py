@@ -32,9 +32,10 @@ def item(name: str, version: int, **meta: str) -> dict:
     return {"metadata": about, "spec": {"nodeName": "h1"}, "status": {"phase": "Running"}}
 
 
-def test_replacement_is_detected_if_the_new_pod_starts_before_the_old_one_ends():
+@pytest.mark.parametrize(("stopping", "statuses"), [((), ["new"]), (["web-1"], ["old", "new"])])
+def test_replacement_is_detected_if_the_new_pod_starts_before_the_old_one_ends(stopping, statuses):
     gone = {"deletionTimestamp": "2026-01-01T00:01:00Z"}
-    events, over = [], Event()
+    events, updated, over = [], [], Event()
 
     class Rollout:
         def watch(self, *_):
@@ -46,10 +47,18 @@ def test_replacement_is_detected_if_the_new_pod_starts_before_the_old_one_ends()
             over.set()
 
     found = SimpleNamespace(pods=nodes_of([read(item("old", 1))]), version="1")
-    follower = PodWatcher(Rollout(), "net", found, lambda node, pod: events.append((node, pod and pod.name)))
+    follower = PodWatcher(
+        Rollout(),
+        "net",
+        found,
+        lambda node, pod: events.append((node, pod and pod.name)),
+        lambda node, pod: updated.append(pod.name),
+        stopping,
+    )
     assert over.wait(10)
     follower.end()
     assert (events, follower.pod_of("web-1").name) == ([("web-1", "new")], "new")
+    assert updated == statuses
 
 
 class Leases:
