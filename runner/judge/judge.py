@@ -185,7 +185,7 @@ def judge(
     expectations, lacking = standard_results.merged(
         (queries.explain(with_context(one, window, scenario, index), window) for one, window in judged),
         applied,
-        (window for window, _ in results),
+        [window for window, _ in results],
         index,
         proofs.keys() - required,
     )

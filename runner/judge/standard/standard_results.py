@@ -27,7 +27,7 @@ from runner.scenario.model import Scenario
 def merged(
     results: Iterable[ExpectationVerdict],
     checks: StandardChecks,
-    windows: Iterable[Window],
+    windows: Collection[Window],
     index: JournalIndex,
     untriggered: Collection[str] = (),
 ) -> tuple[tuple[ExpectationVerdict, ...], list[NotChecked]]:
@@ -36,8 +36,13 @@ def merged(
     by_severity = sorted(results, key=lambda one: -SEVERITY[Answer(one.verdict)])
     worst = {one.name: one for one in by_severity if one.standard}
     held = {name for name, one in worst.items() if one.verdict == "held"}
-    found = list(omissions.of_passes(windows, index, untriggered))
-    suspected = {name: one for name, one in found if one.cause == "suspected"}
+    suspected = {
+        window.expectation.name: one
+        for window in windows
+        for one in window.omissions
+        if one.cause == "suspected"
+    }
+    found = omissions.of_passes(windows, index, untriggered)
     omitted = [*((name, one) for name, one in found if name in held), *suspected.items()]
     lacking = {
         name: one

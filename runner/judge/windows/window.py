@@ -407,8 +407,7 @@ class Window:
             self.progress_limits = progress_limits(that, view, frame.tolerate_s)
             for track in self.tracks() if frame.others.stopped else ():
                 track.hidden.require(frame.others.stopped & required_nodes(track.that, view))
-        if self.expectation.standard:
-            self.omissions = [one for check in predicates(that) for one in check.omissions(view)]
+        self.omissions = [one for check in predicates(that) for one in check.omissions(view)]
         if self.phase == "always" and (view.memory.down or view.memory.faults):
             due_by_node = progress_due(that, view, frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]

@@ -527,6 +527,10 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             view.memory.decreases.get(self.fact) or first_loss(view, self.fact)
         )
 
+    def omissions(self, view: View) -> Iterator[NotChecked]:
+        """Report a suspected loss."""
+        return suspicions(view, self.fact)
+
     def examine(self, view: View) -> Evidence:
         """Check that no target's ``fact`` decreased in the window, and that no target replaced a block.
 

@@ -9,7 +9,7 @@ from math import inf, nextafter
 from faults.fields import DurationField
 from runner.judge.decision import after_fault
 from runner.judge.decision.blackouts import blackouts
-from runner.judge.decision.lost_finality import may_hide_loss, suspicions
+from runner.judge.decision.lost_finality import may_hide_loss
 from runner.judge.decision.succession import Succession
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
@@ -37,7 +37,7 @@ class RegainsFinality(NeverBack):
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Nodes that are silent until a new chain has outgrown the old one show no rollback."""
-        yield from suspicions(view, self.fact)
+        yield from super().omissions(view)
         if may_hide_loss(view, self.fact):
             reason = "all nodes restarted, and no query by $height gives 'finalized'"
             yield NotChecked("older final blocks", reason, "left_out")

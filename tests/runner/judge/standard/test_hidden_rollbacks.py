@@ -165,3 +165,11 @@ def test_a_slow_replay_is_no_loss_if_the_last_final_block_returns(seed, shown, o
         return {"height": height, "finalized": None if is_hidden else [height, f"{height}"], "state": ...}
 
     assert outcomes(verdict_of(facts, step="blackout")) == (outcome, outcome)
+
+
+@pytest.mark.parametrize("check", ["never_back", "no_conflict"])
+def test_a_condition_in_expect_lists_its_suspicion_without_the_standard_checks(seed, check):
+    timeline = [{"at": "2s", "for": "4s", "kill": "nodes", "name": "fault"}]
+    keys = {"seatrial": 1, "timeline": timeline, "expect": [{"always": {check: "finalized"}}]}
+    result = verdict(seed, "starts again", "final", epoch=8, keys=keys)
+    assert (result.verdict, [one.cause for one in result.not_checked]) == ("inconclusive", ["suspected"])
