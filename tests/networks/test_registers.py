@@ -25,7 +25,8 @@ network:
     count: 3
     run: [consul, agent, -server, -bootstrap-expect=3, -node=$name, -bind=$address, -data-dir=$data,
           -retry-join=$n1.address, -retry-interval=2s, -dns-port=-1,
-          -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=2}']
+          -hcl, disable_update_check=true, -hcl, 'performance{raft_multiplier=2}',
+          -hcl, 'gossip_lan{suspicion_mult=30}']  # autopilot would remove a member that gossip declares dead
     ready: {port: 8500}
 workload: {send: consul-register, rate: 15/s, timeout: 2s}
 timeline: [{at: 2s, for: 8s, isolate: {where: leader}}]
