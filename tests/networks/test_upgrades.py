@@ -22,8 +22,8 @@ PROGRAMS = {
 
 
 def gate(example, out, *options):
-    if not all(shutil.which(program, path=path()) for program in PROGRAMS[example]):
-        pytest.skip(f"the releases are not installed: see scenarios/{example}/README.md")
+    if missing := [program for program in PROGRAMS[example] if not shutil.which(program, path=path())]:
+        pytest.skip(f"not installed: {', '.join(missing)}; '.ci/full networks' installs them")
     file = ROOT / "scenarios" / example / "gate.yaml"
     return seatrial("gate", str(file), "--out", str(out), "--json", *options, within_s=800)
 
