@@ -90,7 +90,11 @@ def test_host_reboot_ends_the_trial_and_leaves_nothing_to_heal(
     assert any(text in reason for reason in ended.verdict["reasons"] for text in messages), ended
     proved = [fault["effective"] for fault in ended.verdict["faults"]]
     # In a clean shutdown the agent is signalled to heal, and may still report the heal.
-    assert all(proved) if how == "reset" else False not in proved, ended
+    assert False not in proved, ended
+    if how == "reset":
+        # A guest that stalls sends no heartbeats, which leaves the partition unproved.
+        unproved = {fault["kind"] for fault in ended.verdict["faults"] if not fault["effective"]}
+        assert unproved <= ({"partition"} if going.events("blind") else set()), ended
     assert {fault["name"] for fault in ended.verdict["faults"] if fault["healed"] is not True} == FAULTS
     host.wait()
     after = host.state()
