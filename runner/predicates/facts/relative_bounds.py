@@ -177,38 +177,38 @@ def _level(view: View, bound: Bound, node: str, readings: Sequence[Reading]) -> 
     def median(holds: int) -> float:
         return statistics.median_low(sign * value for value in latest(holds))
 
+    def without_peaks(level: float) -> float:
+        return _without_peaks(view, bound, [sign * value for _, value in readings], len(latest(1)), level)
+
     is_counting = len(readings) < MIN_READINGS or _is_counting(view, bound.fact, node, latest(2))
-    base = sign * last if is_counting else median(1)
-    floor = _floor_of_peaks(view, bound, [sign * value for _, value in readings], len(latest(1)), base)
-    base = base if floor is None else floor
+    recent = sign * last if is_counting else median(1)
+    base = without_peaks(recent)
     runs = [list(run) for is_above, run in groupby(readings, lambda r: sign * r[1] > base) if is_above]
     if len(runs) < 2:
         return Level(sign * base, sign * base)
     peak = sorted(max(sign * value for _, value in run) for run in runs)[-2]
     lasts_s = sorted(run[-1][0] - run[0][0] for run in runs)[-2] + (end - readings[-2][0])
-    usual = min(peak, max(base, median(2))) if floor is None else floor
+    usual = min(peak, max(base, without_peaks(median(2)))) if base == recent else base
     half_way = (usual + peak) / 2  # a drift just above the base is no part of a peak
     peaks = [list(run) for is_high, run in groupby(readings, lambda r: sign * r[1] >= half_way) if is_high]
     seen_s = max(lasts_s, *(run[-1][0] - run[0][0] for run in peaks)) + (end - readings[-2][0])
     return Level(sign * usual, sign * peak, 2 * max(view.lately_s, lasts_s), seen_s)
 
 
-def _floor_of_peaks(
-    view: View, bound: Bound, values: Sequence[float], hold: int, median: float
-) -> float | None:
-    """Return the level to which the values came back, if their ``median`` is only that of brief peaks.
+def _without_peaks(view: View, bound: Bound, values: Sequence[float], hold: int, median: float) -> float:
+    """Return ``median``, or the level to which the values came back if it is only that of brief peaks.
 
-    No higher level has lasted for ``hold`` readings. The values of a lower limit are mirrored.
+    A peak is brief if it has fewer than ``hold`` readings. The values of a lower limit are mirrored.
     """
     sign = 1 if _limits_from_above(bound) else -1
     sustained = max(min(values[start : start + hold]) for start in range(len(values) - hold + 1))
     try:
         limit = sign * cast(float, absolute(bound, sign * sustained, view.units).value)
     except Incomparable:
-        return None
+        return median
     returns = [value for value in dropwhile(lambda value: value <= limit, values) if value <= limit]
     is_far = median > limit and median - sustained > abs(median) / 3
-    return max(returns) if is_far and len(returns) > 1 else None
+    return max(returns) if is_far and len(returns) > 1 else median
 
 
 def _is_counting(view: View, fact: str, node: str, values: Sequence[float]) -> bool:
