@@ -24,7 +24,7 @@ def main_chain(node: str, height: int, t: float) -> str:
 class PolledChains:
     """Stands in for the driver and its link. ``tip`` gives a node's height at a time; None if it is down.
 
-    ``final`` gives a node's ``finalized`` block at a time, for which there is no query by height.
+    ``final`` gives a node's ``finalized`` block at a time; ``tip`` is then its ``head``.
     """
 
     def __init__(
@@ -40,7 +40,7 @@ class PolledChains:
         paths = ["/tip", "/block/$height"] if by_height else ["/tip"]
         observe = [{"http": path, "facts": {fact: ["height", "hash"]}} for path in paths]
         if final:
-            observe[0]["facts"]["finalized"] = ["final.0", "final.1"]
+            observe[0]["facts"] = {"head": ["height", "hash"], "finalized": ["final.0", "final.1"]}
         nodes = {"count": 3, "run": ["x"], "ports": {"api": 80}}
         loaded = load(
             {"seatrial": 1, "network": {"driver": "local", "nodes": nodes, "observe": observe}, **keys}

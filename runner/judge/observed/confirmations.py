@@ -52,8 +52,10 @@ class Confirmations:
         self._prunes_since = inf
         """When a running process first dropped a block; -inf if that was before any fault."""
 
-    def add(self, t: float, point: Point) -> None:
+    def add(self, t: float, point: Point, memory: _History, node: str) -> None:
         """Record that a block was read again and found unchanged."""
+        if point in self._denials and _has_yet_to_replay(memory, node, point, t):
+            return
         self._reread_times.pop(point, None)
         self._reread_times[point] = t
         self._denials.pop(point, None)
@@ -66,6 +68,7 @@ class Confirmations:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
         restart = max(memory.restarts.get(node, ()), default=-inf)
         has_restarted = restart > self._reread_times.get(block, _first_report(memory, fact, node, block))
+        has_restarted = has_restarted or _has_yet_to_replay(memory, node, block, t)
         if t < memory.first_fault:
             self._prunes_since = -inf
         elif block in self._reread_times and not has_restarted:
@@ -120,6 +123,16 @@ class Confirmations:
             _, last_examined = new_rereads[0]
         self._progress_by_fault[begun] = last_examined, confirmed_until
         return confirmed_until
+
+
+def _has_yet_to_replay(memory: _History, node: str, block: Point, t: float) -> bool:
+    """A restarted node may name its stored final block before its chain is back at that height."""
+    restarts = memory.restarts.get(node, ())
+    for fact in ("head", "height") if restarts else ():
+        # The tip may move between the query of the block and its own.
+        if (tip := memory.number(fact, node, t - memory.sample_s / 2)) is not None:
+            return tip < block[0] <= max(memory.number(fact, node, restart) or 0 for restart in restarts)
+    return False
 
 
 def _first_report(memory: _History, fact: str, node: str, block: Point) -> float:
