@@ -13,7 +13,7 @@ from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
 from runner.records.containers import ContainerFailure
 from runner.records.standard_checks import AppliedWaiver, NotChecked
-from runner.records.stops import StopVerdict
+from runner.records.stops import StopOutcome, StopVerdict
 
 Outcome = Literal["held", "violated", "inconclusive"]
 
@@ -232,6 +232,8 @@ class Result:
     """Whether its network never came close to a steady state, so that a repeat is unlikely to help."""
     switched_off: tuple[NotChecked, ...] = field(default=(), compare=False, kw_only=True)
     overdue_stops: tuple[StopVerdict, ...] = field(default=(), compare=False, kw_only=True)
+    stop_outcomes: frozenset[StopOutcome] = field(default=frozenset(), compare=False, kw_only=True)
+    """How its graceful stops ended, including the waived ones."""
     failed_checks: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
 
     @property

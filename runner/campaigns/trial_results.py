@@ -80,6 +80,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         is_idle=is_idle(verdict),
         switched_off=verdict.switched_off,
         overdue_stops=tuple(stop for stop in verdict.stops if stop.overdue),
+        stop_outcomes=frozenset(stop.outcome for stop in verdict.stops),
         failed_checks=frozenset(cause.condition for one in verdict.expectations for cause in one.causes),
     )
     if verdict.verdict != "inconclusive":

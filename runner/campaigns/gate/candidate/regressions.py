@@ -23,10 +23,17 @@ def first_failures(gate: Gate, results: Sequence[Result]) -> dict[str, Result]:
 
 def compare(failure: Result, repeat: Result | None) -> Comparison:
     """Return whether the previous version passed, failed in the same way, or failed otherwise."""
-    if repeat and (symptoms := _symptoms(repeat)):
+    if repeat is None:
+        return "unknown"
+    # A waiver for the upgrade also covers the restart that replaces it, and so hides how that stop failed.
+    symptoms = _symptoms(repeat)
+    if failure.overdue_stops and "forced" in repeat.stop_outcomes:
+        symptoms.add(STOPS)
+    if symptoms:
         new_damage = {one.kind for one in failure.damage} - symptoms
         return "same" if symptoms & _symptoms(failure) and not new_damage else "different"
-    return "new" if repeat and repeat.held else "unknown"
+    may_be_same_crash = "no_crash" in failure.failed_checks and "crashed" in repeat.stop_outcomes
+    return "new" if repeat.held and not may_be_same_crash else "unknown"
 
 
 def _symptoms(result: Result) -> set[str]:

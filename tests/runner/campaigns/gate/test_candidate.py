@@ -382,6 +382,24 @@ def test_a_failure_is_compared_with_the_previous_version(mark, checks, damage, c
     assert compare(failure, *results("s", mark, failed_checks=checks)) == comparison
 
 
+HANG = {"overdue_stops": (StopVerdict("n1", 1.0, 2.0, 2.0, -9, True, "forced", overdue=True),)}
+
+
+@pytest.mark.parametrize(
+    ("symptom", "previous_stop", "comparison"),
+    [
+        (HANG, "forced", "same"),
+        (HANG, "clean", "new"),
+        (HANG, "crashed", "new"),
+        ({"failed_checks": {"no_crash"}}, "crashed", "unknown"),
+        ({"failed_checks": {"agree"}}, "forced", "new"),
+    ],
+)
+def test_a_waiver_of_the_previous_stop_does_not_make_a_failure_new(symptom, previous_stop, comparison):
+    (failure,) = results("s", "-", **symptom)
+    assert compare(failure, *results("s", "+", stop_outcomes={previous_stop})) == comparison
+
+
 def test_a_waiver_covers_the_steps_derived_from_its_own_but_no_others_with_its_prefix(tmp_path):
     waiver = {"check": "never_back", "steps": "crash", "reason": "by design"}
     scenarios = read(tmp_path, only(tmp_path, "crash-f"), waive=waiver).scenarios.values()
