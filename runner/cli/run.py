@@ -95,7 +95,11 @@ def run(
     ] = False,
     timeout: Annotated[
         str | None,
-        typer.Option("--timeout", metavar="DURATION", help="Heal and abort a trial after this time."),
+        typer.Option(
+            "--timeout",
+            metavar="DURATION",
+            help="Heal and abort a trial after this time, unless only its final reads and final stop remain.",
+        ),
     ] = None,
     lease: Annotated[
         str | None,

@@ -29,6 +29,9 @@ class FinalStopContext(EventLoop, Protocol):
     scheduler: Scheduler
     watch: LiveJudge
 
+    def interrupt(self) -> None:
+        """Record that a signal ended the run, although its timeline was complete."""
+
 
 def stop_each_version(live: FinalStopContext, scenario: Scenario) -> None:
     """Stop the versions that no step has stopped, if the network is the run's own. Raises LinkError."""
@@ -47,9 +50,10 @@ def stop_each_version(live: FinalStopContext, scenario: Scenario) -> None:
     emit(live.write, FinalStopEvent, nodes=nodes)
     live.scheduler.stop_for_good(nodes)
     sent_at = live.clock.now()
-    while live.clock.now() < _wait_until(live, len(nodes), sent_at) and not (
-        live.agent_lost or live.stop.is_requested
-    ):
+    while live.clock.now() < _wait_until(live, len(nodes), sent_at) and not live.agent_lost:
+        if live.stop.is_requested:
+            live.interrupt()
+            return
         live.process_events()
         live.if_reachable(live.lease.renew_if_due)
 

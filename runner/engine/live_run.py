@@ -667,6 +667,10 @@ class LiveRun:
             self._ended = True
             self._end_reason, self._cause, self._remedy = (why, IN_LOGS.text(detail)), cause, remedy
 
+    def interrupt(self) -> None:
+        """Record that a signal ended the run, although its timeline was complete."""
+        self._end_reason = "interrupt", self.stop.why
+
     def fail(self, why: str) -> None:
         """End with an error, so that a node's failed set-up or replacement is not blamed on the network."""
         emit(self.write, ProblemEvent, text=why)

@@ -366,7 +366,7 @@ class Limits(Values):
     before the run starts.
     """
     time: DurationField | None = None
-    """Maximum duration of the run."""
+    """Maximum duration of the run, without its final reads and final stop."""
     blind: DurationField | None = None
     """Time without any sample from the agents after which the run is aborted. Default: ``60s``."""
     lose_quorum: bool = False

@@ -124,3 +124,17 @@ def test_format_2_judges_the_stop_of_a_version_that_no_step_stops(trial, tmp_pat
         "clean",
         "clean" if outcome == "held" else "crashed",
     ]
+
+
+@pytest.mark.lab
+def test_a_signal_in_the_final_stop_interrupts_the_trial(trial, tmp_path):
+    nodes = {"count": 1, "run": ["sh", "-c", "trap '' TERM; exec sleep 3600"], "stop": {"timeout": "2m"}}
+    scenario = {"seatrial": 2, "network": {"driver": "local", "nodes": nodes}, "limits": RULES["limits"]}
+    path = tmp_path / "hangs.yaml"
+    path.write_text(json.dumps(scenario | {"timeline": [{"for": "2s", "pause": "nodes"}]}))
+    running = trial(path, "--json")
+    running.wait_event("stopping", 90)
+    running.process.send_signal(signal.SIGTERM)
+    ended = running.end()
+    assert ended.code == 4, ended
+    assert "early_end" in ended.verdict["gaps"]

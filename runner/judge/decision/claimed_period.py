@@ -74,7 +74,15 @@ class ClaimedPeriod:
         """Return whether an exit counts. All stops of a fault belong to its recovery too."""
         view = self._view
         start = min(view.begun, self.start) if ends_stop and view.phase == "after" else self.start
-        return start <= t <= view.until
+        return start <= t <= view.until or (ends_stop and self._has_final_stop(t))
+
+    def _has_final_stop(self, t: float) -> bool:
+        """``always`` claims the final stop, which follows it. Waivers split the standard checks' periods."""
+        view = self._view
+        if view.phase != "always" or view.is_standard or not view.window_has_closed:
+            return False
+        stops = self._memory.processes.stops
+        return any(one.is_final and one.node == self._node and one.began <= t for one in stops)
 
     def has_report(self, date: float, fact: str) -> bool:
         """Return whether a report can refute the window's claim about what survives its fault."""

@@ -20,12 +20,15 @@ class Unstopped(NamedTuple):
     group: Group
     version: str
     nodes: tuple[str, ...]
+    was_tried: bool
 
     def not_checked(self) -> NotChecked:
         """Describe the crash that the run could not have shown."""
         program = f"version '{self.version}'" if self.version else "the program"
         program += "" if self.group.name == "nodes" else f" of {self.group.name}"
         reason = f"no graceful stop of {program} was tried; add a 'restart' with 'signal: term'"
+        if self.was_tried:
+            reason = f"a graceful stop of {program} began, but was cut short"
         return NotChecked("graceful_stop", reason, "never_stopped")
 
 
@@ -49,12 +52,13 @@ def unstopped_versions(
         ran = dict.fromkeys(
             state.get("versions", {}).get(node) or group.version or "" for state in states for node in members
         )
-        stopped = {
-            declared_version(index, group, stop.node, stop.process_started)
+        stops = {
+            (declared_version(index, group, stop.node, stop.process_started), stop.outcome)
             for stop in index.processes.graceful_stops
-            if stop.node in members and stop.outcome in _JUDGED
+            if stop.node in members
         }
+        stopped = {version for version, outcome in stops if outcome in _JUDGED}
         for version in (version for version in ran if version not in stopped):
             nodes = tuple(node for node in members if declared_version(index, group, node, inf) == version)
-            found.append(Unstopped(group, version, nodes))
+            found.append(Unstopped(group, version, nodes, (version, "interrupted") in stops))
     return found
