@@ -46,7 +46,8 @@ def _versions(
     if not named or any(cause.condition in SELF_CONTAINED for cause in result.causes):
         return {}
     conditions = {cause.condition for cause in result.causes}
-    since = min(window.frame.fault_began_at, window.frame.opens)
+    frame = window.frame
+    since = frame.opens if result.phase == "always" else min(frame.fault_began_at, frame.opens)
     shows_end = result.phase == "after" and not all(cause.has_ended for cause in result.causes)
     shows_end &= not all(track.is_irreversible for track in window.member_tracks)
     if result.failed_s is None or shows_end:

@@ -11,7 +11,7 @@ _COMPARISONS = {
     "new": "the failure is new: {previous} passed {scenarios} in one repeat",
     "same": "the failure is not new: {previous} also failed {scenarios}",
     "different": "the failure may be new: {previous} failed {scenarios} in another way",
-    "unknown": "whether the failure is new is unknown: {previous} has no result for {scenarios}",
+    "unknown": "whether the failure is new is unknown: {previous} has no comparable result for {scenarios}",
 }
 
 

@@ -85,3 +85,15 @@ def test_an_explicit_no_crash_judges_the_final_stop_only_in_always(options, code
 def test_a_stop_that_never_ends_was_tried(events, was_tried):
     (version,) = unstopped_versions(index_of(events)[0], load(SCENARIO).scenario.network)
     assert version.was_tried == was_tried
+
+
+def test_a_crash_in_the_final_stop_is_not_put_down_to_a_version_whose_crash_was_waived():
+    nodes = SCENARIO["network"]["nodes"] | {"version": "old", "versions": {"new": {"bugs": []}}}
+    waiver = {"check": "no_crash", "steps": "split", "reason": "known"}
+    scenario = load(SCENARIO | {"network": {"driver": "local", "nodes": nodes}, "waive": waiver}).scenario
+    upgrade = Journal(World(NODES), OVER).model(17, {"versions": {"n1": "new"}})
+    upgrade.add("exited", 16.9, node="n1", pid=7, code=-6, expected=False)
+    upgrade.add("started", 17.1, node="n1", pid=8, why="restart")
+    events = sorted([*with_final_stop(code=-6), *upgrade.extra], key=lambda event: event["t"])
+    failures = [one for one in judge(scenario, events).expectations if one.verdict == "violated"]
+    assert [one.node_versions for one in failures] == [{"n1": "new"}]
