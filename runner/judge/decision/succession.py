@@ -91,11 +91,12 @@ class Succession:
         """Return whether the present process itself has been at a value that the node once reported."""
         return self._process.is_first or any(own >= value for _, own in self._own_reports())
 
-    def may_catch_up(self, *, is_behind: bool) -> bool:
-        """Return whether a new process still has time to regain its data. Each new peak renews that time."""
+    def may_catch_up(self, *, is_behind: bool, goal: float = inf) -> bool:
+        """Return whether a new process still has time to catch up. Each new peak below ``goal`` renews it."""
         view, since = self._view, self._process.started
         if is_behind:  # only a new peak is a rise, as a replay may start over for ever
-            since, _ = max(self._own_reports(), key=itemgetter(1), default=(since, 0))
+            reports = (report for report in self._own_reports() if report[1] < goal)
+            since, _ = max(reports, key=itemgetter(1), default=(since, 0))
         is_starting = after_fault.is_in(view, self._node, after_fault.STARTING)
         return not self._process.is_first and (view.now.t < since + STARTUP_GRACE_S or is_starting)
 

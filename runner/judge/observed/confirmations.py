@@ -52,13 +52,16 @@ class Confirmations:
         self._prunes_since = inf
         """When a running process first dropped a block; -inf if that was before any fault."""
 
-    def add(self, t: float, point: Point, memory: _History, node: str) -> None:
+    def add(self, t: float, point: Point) -> None:
         """Record that a block was read again and found unchanged."""
-        if point in self._denials and _has_yet_to_replay(memory, node, point, t):
-            return
         self._reread_times.pop(point, None)
         self._reread_times[point] = t
         self._denials.pop(point, None)
+
+    def confirm(self, t: float, point: Point, memory: _History, node: str) -> None:
+        """Add a block, unless the node has denied it, and can only have named it since."""
+        if not (point in self._denials and replayed_fact(memory, node, point, t)):
+            self.add(t, point)
 
     def last_read(self, point: Point) -> float:
         """Return when a block was last found unchanged; -inf if never."""
@@ -66,15 +69,17 @@ class Confirmations:
 
     def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
+        if block in self._denials:
+            return
         restart = max(memory.restarts.get(node, ()), default=-inf)
         has_restarted = restart > self._reread_times.get(block, _first_report(memory, fact, node, block))
-        has_restarted = has_restarted or _has_yet_to_replay(memory, node, block, t)
+        has_restarted = has_restarted or bool(replayed_fact(memory, node, block, t))
         if t < memory.first_fault:
             self._prunes_since = -inf
         elif block in self._reread_times and not has_restarted:
             self._prunes_since = min(self._prunes_since, t)
         if t < self._prunes_since + TURN_SAMPLES * memory.sample_s:
-            self._denials.setdefault(block, Denial(t, block, restart if has_restarted else None))
+            self._denials[block] = Denial(t, block, restart if has_restarted else None)
 
     def denials(self) -> list[Denial]:
         """Return the denials of blocks that have not been served since, unless pruning explains them."""
@@ -125,14 +130,18 @@ class Confirmations:
         return confirmed_until
 
 
-def _has_yet_to_replay(memory: _History, node: str, block: Point, t: float) -> bool:
-    """A restarted node may name its stored final block before its chain is back at that height."""
+def replayed_fact(memory: _History, node: str, block: Point, t: float) -> str | None:
+    """Return the fact which shows that a restarted node's chain is not yet back at a block, if any does.
+
+    Such a node may already name that block as its final one.
+    """
     restarts = memory.restarts.get(node, ())
     for fact in ("head", "height") if restarts else ():
         # The tip may move between the query of the block and its own.
         if (tip := memory.number(fact, node, t - memory.sample_s / 2)) is not None:
-            return tip < block[0] <= max(memory.number(fact, node, restart) or 0 for restart in restarts)
-    return False
+            former = max(memory.number(fact, node, restart) or 0 for restart in restarts)
+            return fact if tip < block[0] <= former else None
+    return None
 
 
 def _first_report(memory: _History, fact: str, node: str, block: Point) -> float:

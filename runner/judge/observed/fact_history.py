@@ -302,7 +302,7 @@ class FactHistory:
             layer.confirm(t, node, confirmed)
         for fact, points in confirmed.items():
             for point in map(point_of, points):
-                self.confirmations[fact, node].add(t, point, self, node)
+                self.confirmations[fact, node].confirm(t, point, self, node)
                 if fact == "head":
                     self.reorgs.record(t, (node,), (point,))
 

@@ -16,7 +16,7 @@ from runner.judge.decision.time_alignment import current_from
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.judge.findings.share import parse_share
 from runner.judge.observed.block_ledger import Ledger
-from runner.judge.observed.confirmations import Denial
+from runner.judge.observed.confirmations import Denial, replayed_fact
 from runner.judge.observed.hashes import short
 from runner.judge.observed.snapshot import EMPTY
 from runner.predicates.chain.chain_safety import NO_HASH, no_points
@@ -44,9 +44,10 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     finalized before each fault, from the start of that fault on.
 
     A lower height, a replaced block or a block that the node now denies is a violation even if it is restored
-    later, unless ``fact`` is ``head``. But a restarted or wiped node may catch up until the deadline. If
-    there is none, or a later fault restarted the node, it may take 10 s, or longer while ``fact`` keeps
-    rising, and the run waits for it. A wiped node that stays behind makes ``always`` unknown.
+    later, unless ``fact`` is ``head``. But a restarted or wiped node may catch up until ``within`` ends.
+    Without that, or if a later fault restarted the node, it may take 10 s, or longer while ``fact`` or its
+    head keeps rising towards the block, and the run waits for it. A wiped node that stays behind makes
+    ``always`` unknown.
 
     A node that prunes old blocks, or was wiped, passes if it shares a later block with a node that returns
     the old one. Pruning removes the oldest blocks first. So a node that returned block 10 when that was far
@@ -199,6 +200,9 @@ class _Prefixes:
         if self._height(node) is None or self.is_permanent(node):
             return False
         is_behind = self._former_height(node) is not None
+        lost = None if is_behind else self._lost_block(node)
+        if lost and (fact := replayed_fact(self._memory, node, lost.block, lost.t)):
+            return Succession(self._view, node, fact).may_catch_up(is_behind=True, goal=lost.block[0])
         return self._succession(node).may_catch_up(is_behind=is_behind)
 
     def _height(self, node: str) -> float | None:

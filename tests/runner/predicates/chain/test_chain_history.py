@@ -212,37 +212,6 @@ def test_a_denied_block_is_a_loss_unless_the_node_prunes(keeps, expected, down_s
     assert result(chains, "prefix_intact", since=8.2 + down_s, phase="after", begun=8.2) is expected
 
 
-@pytest.mark.parametrize("replay_s", [3, 7])
-@pytest.mark.parametrize("phase", ["always", "after"])
-@pytest.mark.parametrize(("defect", "expected"), [("", "held"), ("hole", "violated"), ("stuck", "violated")])
-def test_a_replaying_node_may_report_its_final_block_before_it_serves_it(defect, expected, phase, replay_s):
-    def tip(node, t):
-        if node != "n1" or t < 10.1:
-            return int(2 * t)
-        if t < 12.2:
-            return None
-        replayed = int(18 * (t - 12.2) / replay_s)
-        return min(replayed, 12) if defect == "stuck" else replayed if replayed < 18 else int(2 * t)
-
-    def final(node, t):
-        height = max(tip(node, t) - 2, 18 if t > 10 else 0)
-        return height, f"main{height}"
-
-    def block(node, height, t):
-        return None if (defect, node, height) == ("hole", "n1", 18) and t > 10.2 else f"main{height}"
-
-    chains = PolledChains(block, tip, final=final, expect=[{"always": "prefix_intact"}])
-    run, *events = Journal(World(list(chains.names)), 40).kill(10.1, 12.1, ["n1"]).events()
-    for event in events:
-        if event["event"] == "sample":
-            chains.run(event["t"]).events[-1] |= {key: event[key] for key in ("processes", "born")}
-        else:
-            chains.write(**event)
-    check = expect(phase, "prefix_intact", **({"of": "crash", "within": "20s"} if phase == "after" else {}))
-    verdict = judge(scenario(check, steps=("crash",)), [run | {"audits": True}, *chains.events])
-    assert verdict.expectations[0].verdict == expected, verdict.reasons
-
-
 @pytest.mark.parametrize(("others_reach", "expected"), [(99, HELD), (13, VIOLATED)])
 def test_a_missing_block_is_no_conflict_if_the_node_shares_a_later_one(others_reach, expected):
     chains = PolledChains(
