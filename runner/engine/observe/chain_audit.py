@@ -5,9 +5,11 @@ Each round sends one request per node and fact, so a node never gets a burst of 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
+from runner.engine.observe.block_anchors import DENIALS
 from runner.engine.observe.node_chain import NodeChain, by_layer
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.node_record import NodeRecord
@@ -116,6 +118,7 @@ class _NodeAudit:
         self._queue = list(self._heights)
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
+        self._absences: Counter[int] = Counter()
         self._failures = 0
         self._nothing_to_read_reason = ""
         if not self._heights:
@@ -140,8 +143,8 @@ class _NodeAudit:
     def add_response(self, height: int, response: Mapping[str, Any]) -> None:
         """Record the block hash in the response for a height, or why it has none.
 
-        A failed request is queued for one retry. A height without a block is recorded as ``EMPTY`` once
-        control queries at other heights have proved that it is an empty slot.
+        A failed request is queued for one retry, and so is a missing final block. A height without a block is
+        recorded as ``EMPTY`` once control queries at other heights have proved that it is an empty slot.
         """
         query = self._parse_response(height, response)
         result = query.result(self._fact)
@@ -150,7 +153,9 @@ class _NodeAudit:
         else:
             if not response["status"]:  # the node did not respond at all
                 self._failures += 1
-            if result == "failed" and height not in self._reasons:
+            is_denied = result == "absent" and self._fact != "head"
+            self._absences[height] += is_denied
+            if (is_denied or result == "failed") and height not in self._reasons:
                 self._queue.append(height)  # one retry
             self._reasons[height] = query.why or "no such block"
         # This response may complete the proof that an earlier height is an empty slot.
@@ -182,10 +187,14 @@ class _NodeAudit:
         reasons = (
             f"height {height}: {self._reasons.get(height, 'the audit ended first')}" for height in unread
         )
-        return {
+        result: NodeAudit = {
             "points": [
                 [height, self._hashes[height]] for height in sorted(self._heights) if height in self._hashes
             ],
             "asked": len(self._heights),
             "why": next(reasons, self._nothing_to_read_reason),
         }
+        missing = (height for height in sorted(self._heights) if self._hashes.get(height, EMPTY) == EMPTY)
+        if absent := [height for height in missing if self._absences[height] >= DENIALS]:
+            result["absent"] = absent
+        return result

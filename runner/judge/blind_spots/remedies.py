@@ -7,8 +7,7 @@ from math import floor
 
 from runner.judge.blind_spots.periods import MOMENTARY, Period, Run
 from runner.judge.observed.node_states import State
-from runner.judge.signals.expressions import leaves
-from runner.judge.verdict.causes import subject
+from runner.judge.signals.expressions import bare_cause, leaves
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import ALWAYS, Defect
 
@@ -55,7 +54,7 @@ def for_missed(
     checked = {
         f"{one.phase} {one.of}".strip()
         for one in run.scenario.explicit
-        for leaf in map(subject, leaves(one.that))
+        for leaf in map(bare_cause, leaves(one.that))
         if (leaf.condition, leaf.fact) == (name, fact)
     }
     if defect in MOMENTARY:

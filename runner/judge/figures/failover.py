@@ -15,10 +15,16 @@ from runner.judge.figures.failover_halts import last_disturbance, last_halt_end
 from runner.judge.figures.recovery import Timing, timing
 from runner.judge.findings.finding import Answer
 from runner.judge.findings.spans import Spans
-from runner.judge.signals.expressions import conjuncts, is_irreversible, leaves, predicates, progress_fact
+from runner.judge.signals.expressions import (
+    bare_cause,
+    conjuncts,
+    is_irreversible,
+    leaves,
+    predicates,
+    progress_fact,
+)
 from runner.judge.signals.sample_results import EPSILON, SampleResult, without_lag
 from runner.judge.signals.signal import Signal
-from runner.judge.verdict.causes import subject
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.window import Window
 from runner.records.cause import Cause
@@ -66,7 +72,7 @@ def _awaited(expectation: Expectation) -> tuple[That, ...]:
 
 def missed_deadline(expectation: Expectation, causes: Sequence[Cause]) -> bool:
     """Return whether a violation with these causes shows that the recovery or failover took too long."""
-    awaited = {subject(leaf) for part in _awaited(expectation) for leaf in leaves(part)}
+    awaited = {bare_cause(leaf) for part in _awaited(expectation) for leaf in leaves(part)}
     return not causes or any(Cause(one.condition, one.fact, one.pattern) in awaited for one in causes)
 
 

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from math import inf
 from typing import NamedTuple, Protocol
 
 from runner.judge.observed.block_ledger import Ledger
-from runner.judge.observed.snapshot import Point
+from runner.judge.observed.snapshot import EMPTY, Point
 
 TURN_SAMPLES = 10
 """Samples within which all of a node's anchors are read."""
@@ -38,6 +38,14 @@ class Denial(NamedTuple):
     def is_final(self) -> bool:
         """Whether the same process had served the block, so that catching up cannot explain its absence."""
         return self.restart is None
+
+
+class MissingBlock(NamedTuple):
+    """A block that a node had reported, and lacks at the end of the run."""
+
+    height: int
+    is_hole: bool
+    """Whether the node serves an older block, so that pruning cannot explain it."""
 
 
 class Confirmations:
@@ -142,6 +150,24 @@ def replayed_fact(memory: _History, node: str, block: Point, t: float) -> str | 
             former = max(memory.number(fact, node, restart) or 0 for restart in restarts)
             return fact if tip < block[0] <= former else None
     return None
+
+
+def missing_block(
+    memory: _History, fact: str, node: str, absent: Iterable[int], served: Iterable[Point]
+) -> MissingBlock | None:
+    """Return the highest of the ``absent`` blocks that the node has reported, unless it was wiped since."""
+    reports = memory.ledgers[fact].reports if fact in memory.ledgers else {}
+    heights = [
+        height
+        for height in absent
+        for digest, reporters in reports.get(height, {}).items()
+        if digest != EMPTY and node in reporters and memory.number(fact, node, reporters[node]) is not None
+    ]
+    if not heights:
+        return None
+    # A node that prunes may keep the genesis block, which some chains number 1.
+    is_hole = any(1 < height < max(heights) and digest != EMPTY for height, digest in served)
+    return MissingBlock(max(heights), is_hole)
 
 
 def _first_report(memory: _History, fact: str, node: str, block: Point) -> float:

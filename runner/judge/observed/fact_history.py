@@ -18,7 +18,7 @@ from runner.judge.findings.evidence import Observed
 from runner.judge.observed.block_interval import Interval, IntervalEstimator
 from runner.judge.observed.block_ledger import Ledger, Replaced, point_of
 from runner.judge.observed.builtin_facts import RESOURCE_FACTS, UNITS
-from runner.judge.observed.confirmations import Confirmations
+from runner.judge.observed.confirmations import Confirmations, MissingBlock
 from runner.judge.observed.layers import Layers
 from runner.judge.observed.log_index import LogIndex
 from runner.judge.observed.node_states import NodeStates
@@ -142,6 +142,8 @@ class FactHistory:
         """Node → missing fact → the current error of its query. None: the node's ``why`` covers all facts."""
         self.audit_failures: dict[tuple[str, str], str] = {}
         """Fact and node → why the final audit read no block."""
+        self.missing_blocks: dict[tuple[str, str], MissingBlock] = {}
+        """Fact and node → the highest block that it had reported, and denied in the final audit."""
         self.selections: dict[tuple[Bound, float], dict[str, Observed]] = {}
         """A ``where`` and the start of its window → whether each node has met it since."""
         self.slot_lapses: dict[tuple[Any, ...], Any] = {}

@@ -26,6 +26,7 @@ from runner.predicates.facts.node_bounds import DEPTHS, examine_fact, examine_va
 from runner.predicates.facts.where import over_selections
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer, Finding, Predicate
+from runner.records.cause import BOUND, Cause
 from runner.records.progress_limit import ProgressLimit
 from runner.scenario.checks.predicates import bounds_in
 from runner.scenario.model import All, Is, Named, Not, Scenario, That
@@ -251,6 +252,19 @@ def _deep_reorgs(leaf: Is, finding: Finding, view: View, *, negated: bool) -> se
     return set(settled) if possible == {negated} else set()
 
 
+def bare_cause(leaf: Is | Named) -> Cause:
+    """Return a cause without details, which only names a condition (``leaf``) and its fact or pattern."""
+    if isinstance(leaf, Is):
+        return Cause(BOUND, leaf.bound.fact)
+    fact = getattr(leaf.predicate, "fact", "")
+    pattern = getattr(leaf.predicate, "pattern", "")
+    return Cause(
+        leaf.predicate.name,
+        fact if isinstance(fact, str) else "",
+        pattern if isinstance(pattern, str) else "",
+    )
+
+
 def unchecked(that: That, view: View) -> Finding | None:
     """Return why a safety claim cannot hold without more observations from after the last fault, if so.
 
@@ -279,6 +293,7 @@ def unchecked(that: That, view: View) -> Finding | None:
                 nodes={node: (answer, text) for node, text in blamed.items()},
                 early=not is_refuted and Observed.PENDING in outcomes,
                 remedy="check the logs of these nodes; if they are only slow, lengthen the run with 'after'",
+                causes=(bare_cause(leaf),) if is_refuted else (),
             )
         )
     return min(findings, key=lambda one: (one.answer is Answer.UNKNOWN, not one.early), default=None)

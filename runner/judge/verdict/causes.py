@@ -9,12 +9,12 @@ from math import inf
 from faults.fields import has_selector
 from faults.select import describe
 from runner.judge.findings.share import grouped
-from runner.judge.signals.expressions import leaves
+from runner.judge.signals.expressions import bare_cause, leaves
 from runner.judge.signals.sample_results import Resolution
 from runner.judge.windows.window import Track, Window
 from runner.predicates.predicate import Answer, Finding
-from runner.records.cause import BOUND, Cause, Observation, observations
-from runner.scenario.model import All, Is, Named, Not, That
+from runner.records.cause import Cause, Observation, observations
+from runner.scenario.model import All, Named, Not, That
 
 
 def causes_of(window: Window, joint: Resolution, members: Sequence[Resolution]) -> tuple[Cause, ...]:
@@ -29,7 +29,25 @@ def causes_of(window: Window, joint: Resolution, members: Sequence[Resolution]) 
     violated = [(track, result) for track, result in member_results if result.answer is Answer.VIOLATED]
     blamed = violated or [(track, joint) for track in _deciding_tracks(window, joint)] or member_results
     causes = [cause for track, result in blamed for cause in _causes(window, track, result)]
-    return tuple(dict.fromkeys(causes))
+    return tuple(dict.fromkeys(causes or _causes_at_run_end(window)))
+
+
+def _causes_at_run_end(window: Window) -> list[Cause]:
+    if (finding := window.unchecked) is None or finding.answer is not Answer.VIOLATED:
+        return []
+    failing = {node: text for node, (_, text) in finding.nodes.items()}
+    return [
+        replace(
+            cause,
+            reason=finding.reason,
+            expression=as_written(leaf),
+            nodes=tuple(failing),
+            seen=observations(failing),
+        )
+        for cause in finding.causes
+        for leaf in leaves(window.expectation.that)
+        if bare_cause(leaf) == cause
+    ]
 
 
 def _deciding_tracks(window: Window, joint: Resolution) -> list[Track]:
@@ -48,19 +66,6 @@ def _deciding_tracks(window: Window, joint: Resolution) -> list[Track]:
         if _lasting_failure(window, track, joint)
         or any(start <= one.t < end and one.answer is Answer.VIOLATED for one in track.all_results)
     ]
-
-
-def subject(leaf: Is | Named) -> Cause:
-    """Return a cause without details, which only names a condition (``leaf``) and its fact or pattern."""
-    if isinstance(leaf, Is):
-        return Cause(BOUND, leaf.bound.fact)
-    fact = getattr(leaf.predicate, "fact", "")
-    pattern = getattr(leaf.predicate, "pattern", "")
-    return Cause(
-        leaf.predicate.name,
-        fact if isinstance(fact, str) else "",
-        pattern if isinstance(pattern, str) else "",
-    )
 
 
 def as_written(that: That) -> str:
@@ -87,7 +92,7 @@ def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
     seen = _observations(shown, failing)
     at = track.sample_results[-1].t if lasting and track.sample_results else result.failed_at
     if at is not None and shown.silent_since is None and (values := _stalled_values(window, track, at)):
-        seen = _with_values(seen, values, failing, subject(next(iter(leaves(track.that)))).fact)
+        seen = _with_values(seen, values, failing, bare_cause(next(iter(leaves(track.that)))).fact)
     return [
         replace(
             detail,
@@ -101,7 +106,7 @@ def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
             course=_course(window, track, result, failure),
             has_ended=not (lasting or track.counterexample or result.recurs),
         )
-        for label in map(subject, leaves(track.that))
+        for label in map(bare_cause, leaves(track.that))
         for detail in details
     ]
 
@@ -125,9 +130,9 @@ def _observations(finding: Finding, failing: Mapping[str, str]) -> tuple[Observa
 
 def _stalled_values(window: Window, track: Track, at: float) -> dict[str, str]:
     """Return each node's value of the fact that a condition requires to rise."""
-    if not isinstance(track.that, Named) or subject(track.that).condition not in ("progress", "available"):
+    if not isinstance(track.that, Named) or bare_cause(track.that).condition not in ("progress", "available"):
         return {}
-    fact = subject(track.that).fact
+    fact = bare_cause(track.that).fact
     values = {node: series.at(at) for node, series in window.memory.series(fact).items()} if fact else {}
     return {node: f"{value:.15g}" for node, value in values.items() if value is not None}
 

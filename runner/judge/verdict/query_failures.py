@@ -14,10 +14,9 @@ from runner.judge.findings import advice
 from runner.judge.findings.share import names
 from runner.judge.findings.spans import Span, Spans
 from runner.judge.observed.node_states import Duty
-from runner.judge.signals.expressions import leaves
+from runner.judge.signals.expressions import bare_cause, leaves
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
-from runner.judge.verdict.causes import subject
 from runner.judge.windows.window import Window
 from runner.records.verdict import ExpectationVerdict
 
@@ -40,7 +39,7 @@ class QueryFailures:
     def explain(self, result: ExpectationVerdict, window: Window) -> ExpectationVerdict:
         """Add the error that hid the unknown nodes' facts for longest, unless the reason quotes it."""
         unknown = {node for node, one in result.nodes.items() if one.verdict == "unknown"}
-        facts = {subject(leaf).fact for leaf in leaves(window.expectation.that)} - {""}
+        facts = {bare_cause(leaf).fact for leaf in leaves(window.expectation.that)} - {""}
         if result.verdict != "unknown" or window.frame.cut_short or not (unknown and facts):
             return result
         if advice.MORE_HEIGHTS in result.remedy and (hint := self._lookup_hint(facts)):

@@ -14,15 +14,21 @@ from runner.judge.decision.succession import Succession
 from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
 from runner.judge.findings.share import names
+from runner.judge.observed.confirmations import MissingBlock
 from runner.judge.observed.fact_history import Decrease
 from runner.predicates.chain.chain_safety import NeverBack
 from runner.records.standard_checks import NotChecked
 
 
 class RegainsFinality(NeverBack):
-    """``never_back`` that lets a killed node with ``volatile_finality`` start low, if its blocks return."""
+    """``never_back`` that lets a killed node with ``volatile_finality`` start low, if its blocks return.
+
+    A final block that is missing at the end of the run counts as taken back, unless the node may prune.
+    """
 
     deadline: DurationField
+    may_resume: bool = False
+    """Whether a waiver lets nodes resume from an earlier block after some steps."""
 
     def examine(self, view: View) -> Evidence:
         """Add a caveat on the nodes which needed the allowance."""
@@ -32,8 +38,9 @@ class RegainsFinality(NeverBack):
         return replace(evidence, caveats=(*evidence.caveats, text)) if resumed else evidence
 
     def unchecked(self, view: View) -> dict[str, NodeEvidence]:
-        """Return the nodes that have yet to regain their blocks."""
-        return {node: one for node, one in self._replays(view) if one[0] is not Observed.MATCH}
+        """Return the nodes that have yet to regain their blocks, or that lack one."""
+        replaying = {node: one for node, one in self._replays(view) if one[0] is not Observed.MATCH}
+        return replaying | self._holes(view)
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Nodes that are silent until a new chain has outgrown the old one show no rollback."""
@@ -41,6 +48,25 @@ class RegainsFinality(NeverBack):
         if may_hide_loss(view, self.fact):
             reason = "all nodes restarted, and no query by $height gives 'finalized'"
             yield NotChecked("older final blocks", reason, "left_out")
+        if pruning := [node for node, block in self._missing(view).items() if not block.is_hole]:
+            reason = f"{names(pruning)} no longer served them, which pruning may explain"
+            yield NotChecked("older final blocks", reason, "left_out")
+
+    def _missing(self, view: View) -> dict[str, MissingBlock]:
+        blocks = view.memory.missing_blocks
+        nodes = view.ran(self, self.fact) if blocks else ()
+        return {node: blocks[self.fact, node] for node in nodes if (self.fact, node) in blocks}
+
+    def _holes(self, view: View) -> dict[str, NodeEvidence]:
+        """A node that may resume from an earlier block may skip it by a snapshot, if another has kept it."""
+        missing = self._missing(view)
+        is_kept = not missing.keys() >= set(view.judged(self))
+        return {
+            node: (Observed.MISMATCH, f"no longer has its final block at height {block.height}")
+            for node, block in missing.items()
+            if block.is_hole
+            if not (is_kept and (self.may_resume or view.memory.layers.of(node).has_volatile_finality))
+        }
 
     def _rollback(self, view: View, decrease: Decrease) -> str:
         if (replay := self._replay(view, decrease)) is None:

@@ -73,6 +73,7 @@ class NodeAudit(TypedDict):
     points: Points
     asked: int
     why: str
+    absent: NotRequired[Sequence[int]]
 
 
 class AuditEvent(Stamped):

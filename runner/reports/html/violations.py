@@ -16,9 +16,8 @@ from typing import Any, cast
 
 from faults.bounds import threshold
 from faults.fields import Bound
-from runner.judge.signals.expressions import conjuncts, leaves
+from runner.judge.signals.expressions import bare_cause, conjuncts, leaves
 from runner.judge.state.index import JournalIndex
-from runner.judge.verdict.causes import subject
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.service.workload import WorkloadPredicate
 from runner.records.cause import Cause
@@ -70,7 +69,7 @@ class Violation:
 
     def causes_of(self, leaf: Is | Named) -> list[Cause]:
         """Return the causes that concern one of the expectation's conditions; none if it held."""
-        leaf_subject = subject(leaf)
+        leaf_subject = bare_cause(leaf)
         return [
             cause
             for cause in self.causes
@@ -110,7 +109,7 @@ def _causes(row: Mapping[str, Any]) -> list[Cause]:
 
 def subjects(scenario: Scenario, row: Mapping[str, Any]) -> list[Cause]:
     """Name the conditions behind a row of the verdict."""
-    return [subject(leaf) for leaf, _ in _conditions(scenario, row)]
+    return [bare_cause(leaf) for leaf, _ in _conditions(scenario, row)]
 
 
 def _conditions(scenario: Scenario, row: Mapping[str, Any]) -> Iterator[tuple[Is | Named, bool]]:
@@ -177,7 +176,7 @@ class Explainer:
         ``not``. ``start`` is when the expectation's window opened, in seconds since the steady state. Each
         chart names a track: the per-node series to plot, such as a fact or ``degree`` (the number of peers).
         """
-        fact = subject(leaf).fact
+        fact = bare_cause(leaf).fact
         prefix = "not " if negated else ""
         track = "height" if fact == "head" else fact  # a head block is plotted by its height
         if isinstance(leaf, Is):
@@ -191,7 +190,7 @@ class Explainer:
             check = cast("WorkloadPredicate", predicate)
             return list(self._workload_charts(check, violation, violation.causes_of(leaf)))
         if predicate.report_chart == "log":
-            return [self._log_chart(subject(leaf).pattern, negated, violation, start)]
+            return [self._log_chart(bare_cause(leaf).pattern, negated, violation, start)]
         expected = prefix + predicate.name + (f": {fact}" if fact else "")
         if predicate.report_chart == "degree":
             return [Chart("degree", expected)]
