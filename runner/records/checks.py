@@ -194,7 +194,7 @@ _ROWS = (
         result="no rollback",
         subject="rollbacks",
         words={
-            "finalized": Words("no rollback", "the finalized height never falls"),
+            "finalized": Words("no rollback", "no final block is taken back"),
             "height": Words("no rollback", "the height never falls"),
         },
         about="No node takes back a final block.",
