@@ -235,6 +235,8 @@ class Result:
     stop_outcomes: frozenset[StopOutcome] = field(default=frozenset(), compare=False, kw_only=True)
     """How its graceful stops ended, including the waived ones."""
     failed_checks: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
+    failures: frozenset[tuple[str, str, str]] = field(default=frozenset(), compare=False, kw_only=True)
+    """Each failed check, with the fault that it followed, and the node's message without its numbers."""
 
     @property
     def uses_allowance(self) -> bool:

@@ -12,6 +12,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, get_args
 
+from runner.campaigns.gate.candidate.regressions import failures_in
 from runner.campaigns.gate.damage import damage_in, is_idle
 from runner.campaigns.gate.never_rule import examine, stored_scenario
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
@@ -82,6 +83,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         overdue_stops=tuple(stop for stop in verdict.stops if stop.overdue),
         stop_outcomes=frozenset(stop.outcome for stop in verdict.stops),
         failed_checks=frozenset(cause.condition for one in verdict.expectations for cause in one.causes),
+        failures=failures_in(verdict),
     )
     if verdict.verdict != "inconclusive":
         return result

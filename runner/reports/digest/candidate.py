@@ -10,7 +10,7 @@ _BEYOND_THE_GATE = ("Byzantine nodes", "full or failing disks", "long runs")
 _COMPARISONS = {
     "new": "the failure is new: {previous} passed {scenarios} in one repeat",
     "same": "the failure is not new: {previous} also failed {scenarios}",
-    "different": "the failure may be new: {previous} failed {scenarios} in another way",
+    "different": "the failure may be new: {previous} failed {scenarios} in another way or at another step",
     "unknown": "whether the failure is new is unknown: {previous} has no comparable result for {scenarios}",
 }
 

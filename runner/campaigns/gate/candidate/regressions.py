@@ -2,13 +2,30 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from typing import Any, Literal
 
 from runner.campaigns.gate.candidate.rules import STOPS, overdue_stops
 from runner.campaigns.model import Gate, Result
+from runner.records.verdict import Verdict
 
 Comparison = Literal["new", "same", "different", "unknown"]
+_VARYING = re.compile(r"\b\w*\d\w*")
+
+
+def failures_in(verdict: Verdict) -> frozenset[tuple[str, str, str]]:
+    """Return what tells a trial's failures from other failures of the same checks."""
+    starts = [(one.started_s or 0.0, fault.name) for fault in verdict.faults for one in fault.intervals]
+
+    def last_fault(t: float | None) -> str:
+        return max((start for start in starts if t is not None and start[0] <= t), default=(0, ""))[1]
+
+    return frozenset(
+        (cause.condition, result.of or last_fault(result.failed_s), _VARYING.sub("", cause.output))
+        for result in verdict.expectations
+        for cause in result.causes
+    )
 
 
 def first_failures(gate: Gate, results: Sequence[Result]) -> dict[str, Result]:
@@ -31,7 +48,8 @@ def compare(failure: Result, repeat: Result | None) -> Comparison:
         symptoms.add(STOPS)
     if symptoms:
         new_damage = {one.kind for one in failure.damage} - symptoms
-        return "same" if symptoms & _symptoms(failure) and not new_damage else "different"
+        is_other = failure.failures and repeat.failures and failure.failures.isdisjoint(repeat.failures)
+        return "same" if symptoms & _symptoms(failure) and not (new_damage or is_other) else "different"
     may_be_same_crash = "no_crash" in failure.failed_checks and "crashed" in repeat.stop_outcomes
     return "new" if repeat.held and not may_be_same_crash else "unknown"
 

@@ -4,13 +4,14 @@ import json
 import random
 import shutil
 from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
 
 from faults.node_pool import NodeInfo
 from runner.campaigns.gate import folder
 from runner.campaigns.gate.candidate.installation import F_IS_ZERO_IF_EQUAL
-from runner.campaigns.gate.candidate.regressions import compare
+from runner.campaigns.gate.candidate.regressions import compare, failures_in
 from runner.campaigns.gate.candidate.scope import standard_gate, standard_scenarios
 from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.decision import decide
@@ -20,8 +21,10 @@ from runner.campaigns.scheduler import early_end
 from runner.networks.drivers import nodes_of
 from runner.plan import planner
 from runner.records.blind_spots import Incident
+from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked
 from runner.records.stops import StopVerdict
+from runner.records.verdict import FaultVerdict, Interval
 from runner.reports.digest.gate import gate_digest
 from runner.reports.gate import render_text
 from runner.scenario.checks.standard_checks import standard_checks
@@ -405,3 +408,21 @@ def test_a_waiver_covers_the_steps_derived_from_its_own_but_no_others_with_its_p
     scenarios = read(tmp_path, only(tmp_path, "crash-f"), waive=waiver).scenarios.values()
     waived = {step for one in scenarios for own in standard_checks(one).waivers for step in own.steps}
     assert waived == {"crash", "crash-others"}
+
+
+@pytest.mark.parametrize(
+    ("failed_s", "output", "comparison"),
+    [
+        (3.0, "panic: bad page 0x7f at n2", "same"),
+        (3.0, "panic: corrupt WAL", "different"),
+        (12.0, "panic: bad page 0x1c at n1", "different"),
+    ],
+)
+def test_a_crash_at_another_step_or_with_another_message_may_be_new(failed_s, output, comparison):
+    def crashed(failed_s, output):
+        faults = [FaultVerdict(name, "", (), (Interval(at),)) for name, at in (("upgrade", 1), ("kill", 9))]
+        result = SimpleNamespace(of="", failed_s=failed_s, causes=[Cause("no_crash", output=output)])
+        failures = failures_in(SimpleNamespace(faults=faults, expectations=[result]))
+        return results("s", "-", failed_checks={"no_crash"}, failures=failures)
+
+    assert compare(*crashed(2.0, "panic: bad page 0x1c at n1"), *crashed(failed_s, output)) == comparison
