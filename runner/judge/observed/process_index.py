@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from math import inf
+from signal import SIGKILL
 from typing import Any, NamedTuple
 
 from runner.judge.observed.planned_halts import PlannedHalts
@@ -38,6 +39,8 @@ class Crash(NamedTuple):
     probe: str = ""
     """The liveness probe or watchdog that stopped the node, or that may have."""
     last_words: str = ""
+    is_forced: bool = False
+    """Whether the node panicked in a stop, and was killed when that stop timed out."""
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Crash:
@@ -58,7 +61,7 @@ class Crash(NamedTuple):
             status = "exit status unknown"
         else:
             status = f"signal {-self.code}" if self.code < 0 else f"exit code {self.code}"
-        status += " during a graceful stop" * self.in_stop
+        status += " when its stop timed out" if self.is_forced else " during a graceful stop" * self.in_stop
         status += f", stopped by its {self.probe}" if self.probe else ""
         return f"child process {self.program}, {status}" if self.program else status
 
@@ -204,7 +207,8 @@ class ProcessIndex:
         stop.is_planned = self.halts.explains(node, stop.end, code, stop.text or "")
         if stop.signal in GRACEFUL and not stop.is_planned and stop.outcome in ("crashed", "unknown"):
             found = self.crashes if stop.outcome == "crashed" else self.suspects
-            found.append(Crash(stop.end, node, code, program, stop.text or "", in_stop=True))
+            is_forced = stop.forced and code == -SIGKILL
+            found.append(Crash(stop.end, node, code, program, stop.text or "", True, is_forced=is_forced))
 
     @property
     def graceful_stops(self) -> list[Stop]:

@@ -444,3 +444,9 @@ def test_unchanged_does_not_excuse_a_new_id_that_the_replicas_copy(others_at, ve
         return "new" if t > (11.2 if node == "n1" else others_at) else "old"
 
     assert rolled(replication_id, 10, 20) == verdict
+
+
+@pytest.mark.parametrize(("code", "is_forced"), [(-9, True), (101, False)])
+def test_the_kill_after_a_panic_in_a_stop_is_not_the_exit_of_the_node(code, is_forced):
+    journal = restarted(10.01, code=code, forced=is_forced, text="thread 'db' panicked at db.rs:4")
+    assert [crash.is_forced for crash in index_of(journal.events())[0].processes.crashes] == [is_forced]
