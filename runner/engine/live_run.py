@@ -388,11 +388,13 @@ class LiveRun:
         if self.run_control.is_externally_controlled and self.scenario_to_judge.standard:
             self._await_recovery()
         expectations = bind(self.scenario_to_judge, self.watch.scenario.derived).expect
-        until, examined = self.clock.now() + self._start_wait_s, None
+        due_at = self.clock.now()
+        until, examined = due_at + self._start_wait_s, None
         while self.clock.now() < until and not (self.is_abandoned or self.agent_lost):
             if self.watch.history.snapshot is not examined:
                 examined = self.watch.history.snapshot
-                if not self.watch.awaits_observation(expectations):
+                is_owed = self.watch.awaits_observation(expectations)
+                if not (is_owed or self.watch.awaits_excess(expectations, due_at=due_at)):
                     return
             self.process_events()
             self.activities.poll_probes()

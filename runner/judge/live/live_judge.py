@@ -206,3 +206,7 @@ class LiveJudge:
     def awaits_observation(self, expectations: Iterable[Expectation]) -> bool:
         """Return whether the run must continue, because a safety claim has not seen a node since a fault."""
         return run_end.awaits_observation(self._run, expectations)
+
+    def awaits_excess(self, expectations: Iterable[Expectation], *, due_at: float) -> bool:
+        """Return whether the run must continue, to see if a value beyond its limit is only a peak."""
+        return run_end.awaits_excess(self._run, expectations, due_at)

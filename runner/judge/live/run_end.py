@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from math import inf
 
+from runner.judge.findings.finding import Answer
 from runner.judge.judge import view_of
 from runner.judge.live.recoveries import Recoveries
 from runner.judge.live.run_so_far import RunSoFar
 from runner.judge.observed.snapshot import Snapshot
 from runner.judge.observed.visibility import exceeds_resolution
-from runner.judge.signals.expressions import (
-    progress_due,
-    unchecked,
-)
+from runner.judge.signals.expressions import conjuncts, progress_due, unchecked
 from runner.scenario.model import Expectation
 
 
@@ -77,6 +75,15 @@ def awaits_observation(run: RunSoFar, expectations: Iterable[Expectation]) -> bo
             if (finding := unchecked(expectation.that, view)) and finding.early:
                 return True
     return False
+
+
+def awaits_excess(run: RunSoFar, expectations: Iterable[Expectation], due_at: float) -> bool:
+    """Return whether an excess that had begun when the run was due to end may still be a brief one."""
+    if (zero := run.history.zero) is None:
+        return False
+    own = (one for one in expectations if one.phase == "always" and not one.standard)
+    findings = (run.evaluate(part, "always", zero, zero) for one in own for part in conjuncts(one.that))
+    return any(one.answer is Answer.HELD and one.excess and one.excess.since <= due_at for one in findings)
 
 
 def awaits_start(run: RunSoFar) -> bool:

@@ -34,6 +34,11 @@ class SampleResult(NamedTuple):
         return None if self.finding.overall else self.t
 
     @property
+    def is_clear(self) -> bool:
+        """Whether the condition is met, and not just because an excess has been brief so far."""
+        return self.answer is Answer.HELD and not self.finding.excess
+
+    @property
     def is_gap(self) -> bool:
         """Whether a result was due at this sample, but is unknown."""
         return self.finding.answer is Answer.UNKNOWN and not self.finding.neutral

@@ -117,7 +117,7 @@ def _lasting_failure(window: Window, track: Track, result: Resolution) -> Findin
     if last is None or last.answer is not Answer.VIOLATED or track.counterexample:
         return None
     since = (one for one in track.sample_results if one.t >= (result.failed_at or 0.0))
-    return last if window.phase == "after" or all(one.answer is not Answer.HELD for one in since) else None
+    return last if window.phase == "after" or not any(one.is_clear for one in since) else None
 
 
 def _observations(finding: Finding, failing: Mapping[str, str]) -> tuple[Observation, ...]:
@@ -156,15 +156,15 @@ def _course(window: Window, track: Track, result: Resolution, failure: Finding) 
     """Return when an invariant failed, or what a recovery's reason adds to the failure that it quotes."""
     if track.cumulative or result.answer is not Answer.VIOLATED or result.failed_at is None:
         return ""
-    passes = [one.t for one in track.all_results if one.answer is Answer.HELD]
     if window.phase != "after":
         frame = window.frame
-        end = next((t for t in passes if t > result.failed_at), None)
+        end = next((one.t for one in track.all_results if one.is_clear and one.t > result.failed_at), None)
         until = " on" if end is None else f" to {end - frame.zero:.1f} s"
         tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
         repeats = ", and repeatedly" if result.recurs else ""
         verb = f"over its limit of {round(failure.allowed_s, 1):g} s" if failure.allowed_s else "failed"
         return f"{verb} from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
+    passes = [one.t for one in track.all_results if one.answer is Answer.HELD]
     before, quote, after = result.reason.partition(failure.reason or result.reason)
     is_plain_miss = not (after or result.recurs or any(t > window.frame.deadline for t in passes))
     if not quote or (is_plain_miss and not window.so_far(track).recovery.relapse):

@@ -57,6 +57,8 @@ def violation(window: Window, track: Track, failures: Sequence[Span]) -> Wording
     if window.frame.tolerate_s:
         text += f", for longer than the tolerated {window.frame.tolerate_s:g} s"
     failed_at, recurs = failed[0].failed_at, failed[0].is_gap
+    if failed_at and (excess := failed[0].finding.excess):
+        failed_at = min(failed_at, max(excess.since, failures[0][0]))
     return Wording(text, distance=worst.distance, unit=worst.unit, failed_at=failed_at, recurs=recurs)
 
 

@@ -99,7 +99,7 @@ def violation(window: Window, track: Track, evaluation: Evaluation) -> Wording:
 
 def _hold_note(frame: Frame, samples: Sequence[SampleResult]) -> str:
     """Explain why the longest pass that began by the deadline was no recovery."""
-    passes = rules.runs(samples, lambda sample: sample.answer is Answer.HELD and not sample.finding.excess)
+    passes = rules.runs(samples, lambda sample: sample.is_clear)
     longest_s = max(
         (run[-1].t - run[0].t for run in passes if run[0].t <= frame.deadline + EPSILON), default=0.0
     )

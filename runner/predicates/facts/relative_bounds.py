@@ -44,6 +44,20 @@ class Baselines:
     values: Mapping[str, float] = field(default_factory=dict)
     beyond_since: Mapping[str, float] = field(default_factory=dict)
     """For the nodes with peaks: since when the value has been beyond the usual level's limit, if it is."""
+    unusual: dict[str, tuple[float, float]] = field(default_factory=dict)
+    """The start and end of each node's last excess that outlasted the peaks before the first fault."""
+
+    def join_across_dips(self, view: View, beyond_since: Mapping[str, float]) -> dict[str, float]:
+        """Date an unusually long excess by the previous one, if only a brief dip has separated them."""
+        joined, now = dict(beyond_since), view.now.t
+        for node, since in beyond_since.items():
+            level = self.levels[node]
+            if duties.running_s(view, node, since) > level.seen_s:
+                start, end = self.unusual.get(node, (since, since))
+                if since - end < min(end - start, level.peak_s) / 2:
+                    joined[node] = min(start, since)
+                self.unusual[node] = joined[node], now
+        return joined
 
 
 def is_early(view: View) -> bool:
@@ -95,7 +109,7 @@ def baselines(
         )
     known: Baselines = memory.fact_baselines[cache_key]
     if known.at != view.now.t:
-        known.beyond_since = _beyond_since(view, bound, known.levels, numbers)
+        known.beyond_since = known.join_across_dips(view, _beyond_since(view, bound, known.levels, numbers))
         lasting = {
             n
             for n, since in known.beyond_since.items()
