@@ -144,7 +144,7 @@ class Predicate(Values):
         return {}
 
     def omissions(self, view: View) -> Iterable[NotChecked]:
-        """Return suspected damage, and what a standard check's pass has not shown, as the window closes."""
+        """Return suspected damage, and what a standard check's pass has not shown so far."""
         return ()
 
     def is_per_layer(self) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from runner.engine.observe.polling import Observation
@@ -96,6 +96,18 @@ class PolledChains:
             self.write("sample", **self.observation.convert_sample(sample, self.t, self, None, {}))
             self.observation.update_queries(self, swept=False)
         return self
+
+    def follow(self, events: Iterable[dict[str, Any]], *, audits: bool = False) -> list[dict[str, Any]]:
+        """Return a built journal with polled facts in its samples. It may get an audit before its heal."""
+        run, *rest = events
+        for event in rest:
+            if event["event"] == "sample":
+                self.run(event["t"]).events[-1] |= {key: event[key] for key in ("processes", "born")}
+                continue
+            if audits and event["event"] == "heal":
+                self.write("audit", fact=self._fact, nodes=self.audit())
+            self.write(**event)
+        return [run | {"audits": True}, *self.events]
 
     def reported(self, node: str, part: str = "points", after: float = 0.0) -> list[list[Any]]:
         """Return a node's ``points`` or ``confirmed`` points in the samples after a time."""

@@ -28,13 +28,12 @@ def causes_of(window: Window, joint: Resolution, members: Sequence[Resolution]) 
     member_results = list(zip(window.member_tracks, members, strict=True))
     violated = [(track, result) for track, result in member_results if result.answer is Answer.VIOLATED]
     blamed = violated or [(track, joint) for track in _deciding_tracks(window, joint)] or member_results
-    causes = [cause for track, result in blamed for cause in _causes(window, track, result)]
-    return tuple(dict.fromkeys(causes or _causes_at_run_end(window)))
+    return tuple(dict.fromkeys(cause for track, result in blamed for cause in _causes(window, track, result)))
 
 
-def _causes_at_run_end(window: Window) -> list[Cause]:
-    if (finding := window.unchecked) is None or finding.answer is not Answer.VIOLATED:
-        return []
+def causes_at_run_end(window: Window, finding: Finding, earlier: Sequence[Cause]) -> list[Cause]:
+    """Return the causes of the last observations' failure, unless ``earlier`` shows that failure already."""
+    refuted = {(one.condition, one.fact) for one in earlier if one.kind != "unresponsive"}
     failing = {node: text for node, (_, text) in finding.nodes.items()}
     return [
         replace(
@@ -45,6 +44,7 @@ def _causes_at_run_end(window: Window) -> list[Cause]:
             seen=observations(failing),
         )
         for cause in finding.causes
+        if (cause.condition, cause.fact) not in refuted
         for leaf in leaves(window.expectation.that)
         if bare_cause(leaf) == cause
     ]

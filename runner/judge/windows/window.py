@@ -395,10 +395,16 @@ class Window:
         return self.inherited_failure or since
 
     def check_run_end(self, view: View) -> None:
-        """Check that the safety claims have seen each node since the last fault."""
+        """Check that the safety claims have seen each node since the last fault, and what they left out."""
         self.unchecked = unchecked(self.expectation.that, view)
         if self.unchecked and self.unchecked.answer is Answer.VIOLATED:
             self._record_nodes(view.now.t, self.unchecked)
+        if self.finished and self.phase == "always":  # a waiver closed it before the final audit
+            left_out = (one for one in self._omissions(view) if one.cause == "left_out")
+            self.omissions = list(dict.fromkeys([*self.omissions, *left_out]))
+
+    def _omissions(self, view: View) -> list[NotChecked]:
+        return [one for check in predicates(self.expectation.that) for one in check.omissions(view)]
 
     def _record_evidence_limits(self, view: View) -> None:
         """Record the halts that would pass, and the nodes that a stop or restart left unchecked."""
@@ -407,7 +413,7 @@ class Window:
             self.progress_limits = progress_limits(that, view, frame.tolerate_s)
             for track in self.tracks() if frame.others.stopped else ():
                 track.hidden.require(frame.others.stopped & required_nodes(track.that, view))
-        self.omissions = [one for check in predicates(that) for one in check.omissions(view)]
+        self.omissions = self._omissions(view)
         if self.phase == "always" and (view.memory.down or view.memory.faults):
             due_by_node = progress_due(that, view, frame.tolerate_s)
             self.restarted_late = [node for node, due_at in due_by_node.items() if due_at > view.now.t]

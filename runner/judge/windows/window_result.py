@@ -7,13 +7,14 @@ from collections.abc import Callable, Iterable, Sequence
 from runner.judge.excuses import doubts, refutations
 from runner.judge.findings.logic import SEVERITY
 from runner.judge.signals.sample_results import Resolution, samples
-from runner.judge.verdict.causes import causes_of
+from runner.judge.verdict.causes import causes_at_run_end, causes_of
 from runner.judge.windows import wording
 from runner.judge.windows.condition import Condition
 from runner.judge.windows.reservations import RESERVATIONS
 from runner.judge.windows.window import Track, Window
 from runner.judge.windows.wording import Wording
-from runner.predicates.predicate import Answer
+from runner.predicates.predicate import Answer, Finding
+from runner.records.cause import Cause
 
 
 def resolve(window: Window) -> Resolution:
@@ -21,7 +22,9 @@ def resolve(window: Window) -> Resolution:
     if unopened := _reserved(RESERVATIONS.window, window):
         return unopened
     results = [resolve_condition(window, track) for track in window.tracks()]
-    result = worst([*results, *_counterexample_at_run_end(window)])
+    result = worst(results)
+    if result.answer is not Answer.VIOLATED and (final := _counterexample_at_run_end(window)):
+        result = Resolution(final.answer, final.reason, remedy=final.remedy)
     if result.answer is not Answer.VIOLATED:
         result = _reserved(RESERVATIONS.unviolated, window, result) or result
     result = _with_evidence(window, result, results)
@@ -47,11 +50,11 @@ def _reserved(reservations: Iterable[Callable[..., Wording | None]], *subject: o
     return next((Resolution(Answer.UNKNOWN, **reason._asdict()) for reason in reasons if reason), None)
 
 
-def _counterexample_at_run_end(window: Window) -> list[Resolution]:
+def _counterexample_at_run_end(window: Window) -> Finding | None:
     finding = window.unchecked
     if finding and finding.answer is Answer.VIOLATED and not refutations.excuse_at_run_end(window, finding):
-        return [Resolution(finding.answer, finding.reason, remedy=finding.remedy)]
-    return []
+        return finding
+    return None
 
 
 def _with_evidence(window: Window, result: Resolution, results: Sequence[Resolution]) -> Resolution:
@@ -70,8 +73,14 @@ def _with_evidence(window: Window, result: Resolution, results: Sequence[Resolut
     return result._replace(
         coverage=tuple(dict.fromkeys(coverage)),
         caveats=tuple(dict.fromkeys(caveats)),
-        causes=causes_of(window, result, members) if result.answer is Answer.VIOLATED else (),
+        causes=_causes(window, worst(results), members),
     )
+
+
+def _causes(window: Window, sampled: Resolution, members: Sequence[Resolution]) -> tuple[Cause, ...]:
+    causes = causes_of(window, sampled, members) if sampled.answer is Answer.VIOLATED else ()
+    final = _counterexample_at_run_end(window)
+    return (*causes, *causes_at_run_end(window, final, causes)) if final else causes
 
 
 def worst(results: Sequence[Resolution]) -> Resolution:

@@ -5,6 +5,7 @@ from random import Random
 import pytest
 
 from runner.judge.judge import judge
+from runner.records.checks import STANDARD
 from runner.scenario import load
 from tests.builders.journals import Journal, World
 from tests.builders.polled_chains import PolledChains
@@ -28,23 +29,17 @@ def outcome(seed, lacks, nodes=ALL, *, wipes=False, **keys):
         is_missing = node in nodes and t > BACK and lacks(height, tip(node, 12), tip(node, t))
         return None if is_missing else f"main{height}"
 
-    chains = PolledChains(block, tip)
-    run, *events = Journal(World(list(ALL)), END).kill(KILLED, BACK, list(ALL), wipe=wipes).events()
-    for event in events:
-        if event["event"] == "sample":
-            chains.run(event["t"]).events[-1] |= {key: event[key] for key in ("processes", "born")}
-            continue
-        if event["event"] == "heal":
-            chains.write("audit", fact="finalized", nodes=chains.audit())
-        chains.write(**event)
+    journal = Journal(World(list(ALL)), END).kill(KILLED, BACK, list(ALL), wipe=wipes)
+    run, *events = PolledChains(block, tip).follow(journal.events(), audits=True)
     observe = [{"http": path, "facts": {"finalized": ["height", "hash"]}} for path in ("/", "/$height")]
     network = {"driver": "local", "nodes": {"count": 3, "run": ["x"], "ports": {"a": 1}}, "observe": observe}
     timeline = [{"for": "2s", "kill": "nodes", "name": "crash"}]
     scenario = {"seatrial": 2, "network": network, "timeline": timeline, "limits": {"lose_quorum": True}}
-    run |= {"audits": True, "nodes": [node | {"group": "nodes"} for node in run["nodes"]]}
-    verdict = judge(load(scenario | keys).scenario, [run, *chains.events])
-    causes = [cause for one in verdict.expectations for cause in one.causes]
-    lost_at = {node for cause in causes if cause.condition == "never_back" for node in cause.nodes}
+    run |= {"nodes": [node | {"group": "nodes"} for node in run["nodes"]]}
+    verdict = judge(load(scenario | keys).scenario, [run, *events])
+    (result,) = (one for one in verdict.expectations if one.name == STANDARD["never_back"].result)
+    lost_at = {node for cause in result.causes if cause.condition == "never_back" for node in cause.nodes}
+    assert result.verdict == ("violated" if lost_at else "held")
     return lost_at, any(one.check == "older final blocks" for one in verdict.not_checked)
 
 
@@ -58,9 +53,9 @@ def test_a_missing_block_above_a_served_one_is_lost(seed, nodes, size):
     assert outcome(seed, hole(size), nodes) == (set(nodes) if size else set(), False)
 
 
-@pytest.mark.parametrize("kept_first", [0, 1])
-def test_pruning_is_no_loss_but_leaves_the_blocks_unchecked(seed, kept_first):
-    assert outcome(seed, lambda height, last, tip: kept_first < height < tip - 3) == (set(), True)
+@pytest.mark.parametrize(("kept_first", "keys"), [(0, {}), (1, {}), (0, {"waive": RESUMING})])
+def test_pruning_is_no_loss_but_leaves_the_blocks_unchecked(seed, kept_first, keys):
+    assert outcome(seed, lambda height, last, tip: kept_first < height < tip - 3, **keys) == (set(), True)
 
 
 def test_a_wiped_node_owes_no_old_block(seed):

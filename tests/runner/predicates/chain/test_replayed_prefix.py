@@ -38,13 +38,7 @@ def replay(rng, defect):
         return None if is_lost and height != tip(node, t) else f"main{height}"
 
     chains = PolledChains(block, tip, final=final, expect=[{"always": "prefix_intact"}])
-    run, *events = Journal(World(list(chains.names)), 55).kill(KILLED, BACK, ["n1"]).events()
-    for event in events:
-        if event["event"] == "sample":
-            chains.run(event["t"]).events[-1] |= {key: event[key] for key in ("processes", "born")}
-        else:
-            chains.write(**event)
-    return [run | {"audits": True}, *chains.events]
+    return chains.follow(Journal(World(list(chains.names)), 55).kill(KILLED, BACK, ["n1"]).events())
 
 
 @pytest.mark.parametrize("defect", [None, "hole", "stuck", "starts over"])
@@ -53,3 +47,10 @@ def test_only_a_block_that_never_returns_is_lost(defect):
     for seed in range(6):
         verdict = judge(scenario(*checks, steps=("crash",)), replay(Random(seed), defect))
         assert [one.verdict for one in verdict.expectations] == ["violated" if defect else "held"] * 2, seed
+
+
+@pytest.mark.parametrize(("bound", "blamed"), [("head < 5", ["bound"]), ("head > 5", [])])
+def test_a_loss_that_only_the_end_shows_is_a_cause_whatever_failed_before(bound, blamed):
+    check = expect("after", "prefix_intact", bound, of="crash", within="1s", hold="0s")
+    (result,) = judge(scenario(check, steps=("crash",)), replay(Random(1), "stuck")).expectations
+    assert [cause.condition for cause in result.causes] == [*blamed, "prefix_intact"]
