@@ -234,9 +234,13 @@ class Result:
     overdue_stops: tuple[StopVerdict, ...] = field(default=(), compare=False, kw_only=True)
     stop_outcomes: frozenset[StopOutcome] = field(default=frozenset(), compare=False, kw_only=True)
     """How its graceful stops ended, including the waived ones."""
-    failed_checks: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
     failures: frozenset[tuple[str, str, str]] = field(default=frozenset(), compare=False, kw_only=True)
     """Each failed check, with the fault that it followed, and the node's message without its numbers."""
+
+    @property
+    def failed_checks(self) -> frozenset[str]:
+        """The names of the conditions that the trial violated."""
+        return frozenset(check for check, _, _ in self.failures)
 
     @property
     def uses_allowance(self) -> bool:

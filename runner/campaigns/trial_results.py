@@ -82,7 +82,6 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         switched_off=verdict.switched_off,
         overdue_stops=tuple(stop for stop in verdict.stops if stop.overdue),
         stop_outcomes=frozenset(stop.outcome for stop in verdict.stops),
-        failed_checks=frozenset(cause.condition for one in verdict.expectations for cause in one.causes),
         failures=failures_in(verdict),
     )
     if verdict.verdict != "inconclusive":

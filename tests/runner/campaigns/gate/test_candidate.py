@@ -370,6 +370,10 @@ def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial()
     assert decide(gate("a", format=2), trials).answer == "launch"
 
 
+def failed(*checks):
+    return {"failures": frozenset((check, "", "") for check in checks)}
+
+
 @pytest.mark.parametrize(
     ("mark", "checks", "damage", "comparison"),
     [
@@ -381,8 +385,8 @@ def test_a_switched_off_check_ends_only_a_candidate_gate_after_its_first_trial()
     ],
 )
 def test_a_failure_is_compared_with_the_previous_version(mark, checks, damage, comparison):
-    (failure,) = results("s", "-", failed_checks={"agree"}, damage=damage)
-    assert compare(failure, *results("s", mark, failed_checks=checks)) == comparison
+    (failure,) = results("s", "-", **failed("agree"), damage=damage)
+    assert compare(failure, *results("s", mark, **failed(*checks))) == comparison
 
 
 HANG = {"overdue_stops": (StopVerdict("n1", 1.0, 2.0, 2.0, -9, True, "forced", overdue=True),)}
@@ -394,8 +398,8 @@ HANG = {"overdue_stops": (StopVerdict("n1", 1.0, 2.0, 2.0, -9, True, "forced", o
         (HANG, "forced", "same"),
         (HANG, "clean", "new"),
         (HANG, "crashed", "new"),
-        ({"failed_checks": {"no_crash"}}, "crashed", "unknown"),
-        ({"failed_checks": {"agree"}}, "forced", "new"),
+        (failed("no_crash"), "crashed", "unknown"),
+        (failed("agree"), "forced", "new"),
     ],
 )
 def test_a_waiver_of_the_previous_stop_does_not_make_a_failure_new(symptom, previous_stop, comparison):
@@ -423,6 +427,6 @@ def test_a_crash_at_another_step_or_with_another_message_may_be_new(failed_s, ou
         faults = [FaultVerdict(name, "", (), (Interval(at),)) for name, at in (("upgrade", 1), ("kill", 9))]
         result = SimpleNamespace(of="", failed_s=failed_s, causes=[Cause("no_crash", output=output)])
         failures = failures_in(SimpleNamespace(faults=faults, expectations=[result]))
-        return results("s", "-", failed_checks={"no_crash"}, failures=failures)
+        return results("s", "-", failures=failures)
 
     assert compare(*crashed(2.0, "panic: bad page 0x1c at n1"), *crashed(failed_s, output)) == comparison
