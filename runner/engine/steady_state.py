@@ -8,6 +8,7 @@ from typing import Any, Protocol
 from runner.engine.agent_events import AgentEvents
 from runner.engine.clock import RunClock
 from runner.engine.control.state import RunControl
+from runner.engine.observe.polling import Observation
 from runner.engine.scheduler import Scheduler
 from runner.engine.wait_notices import WaitNotices
 from runner.engine.workloads import WorkloadController
@@ -27,6 +28,7 @@ class SteadyStateContext(Protocol):
     clock: RunClock
     driver: Driver
     loads: WorkloadController
+    observation: Observation
     run_control: RunControl
     scheduler: Scheduler
     watch: LiveJudge
@@ -83,6 +85,8 @@ class SteadyStateWait:
         workload_reason = live.loads.pending_reason(now, measured_timings.get("hold_s", 0.0))
         self._warming_since = now if workload_reason else None
         if state.reached and not workload_reason:
+            if live.observation.awaits_first_blocks:
+                return
             if self._begins_at is None:
                 self._begins_at = now + self._delay_s
             wait_s = self._begins_at - now

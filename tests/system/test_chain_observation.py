@@ -18,6 +18,12 @@ expect:
   - {after: hit, within: 5s, hold: 1s, that: {prefix_intact: {of: n2}}, name: intact}
   - {always: {is: ok, of: n1}, name: slow}
 """
+REORGS = """  observe:
+    - {http: /status, facts: {head: [height, hash]}}
+    - {http: /block/$height, facts: {head: [height, hash]}}
+timeline: [{at: 500ms, for: 1s, pause: n3, name: hit}]
+expect: [{always: {is: reorg_depth <= 1, of: n1}}]
+"""
 DEVNET = """timeline: [{at: 1s, for: 2s, kill: {of: n4, wipe: true}, name: hit}]
 expect:
   - {before: faults, hold: 500ms, that: finalized >= 1}
@@ -34,6 +40,17 @@ def test_rewritten_blocks_are_detected_and_a_slow_node_is_still_observed(trial, 
     results = {one["name"]: one["verdict"] for one in ended.verdict["expectations"]}
     assert results == {"rewritten": "violated", "intact": "held", "slow": "held"}, str(ended)
     assert type_errors(live.events()) == set()
+
+
+def test_the_timeline_begins_when_a_reorg_of_the_first_head_can_be_measured(trial, scenario):
+    live = trial(scenario(REORGS, network=mock_node.nodes()), "--json")
+    live.end()
+    (steady,) = live.events("steady")
+    reports = [one["nodes"].get("n1", {}) for one in live.events("sample") if one["t"] <= steady["t"]]
+    first_height = next(one["facts"]["head"][0] for one in reports if "head" in one.get("facts", {}))
+    assert first_height - 1 in {
+        height for one in reports for height, _ in one.get("points", {}).get("head", ())
+    }
 
 
 def test_wiped_devnet_node_restores_its_chain_and_the_final_audit_runs_even_with_the_brief_option(

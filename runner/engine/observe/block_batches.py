@@ -1,8 +1,9 @@
 """Chooses several heights to read from one node at once, so that the depth of its reorgs is exact. Pure.
 
 When the tip advances, the heights since the former tip are read together with a block on either side. That
-shows in one round which slots are empty, and whether only the former tip was replaced. Remaining requests
-read a sample of the blocks from before the run, which a deep rewind would replace.
+shows in one round which slots are empty, and whether only the former tip was replaced. The first batch
+reads the first tip and the blocks just below it, without which a reorg of that tip would have no upper bound.
+Remaining requests read a sample of the blocks from before the run, which a deep rewind would replace.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from runner.engine.observe.empty_slots import Lookup
+from runner.engine.observe.queries import BATCH_SIZE
 
 MAX_SKIPPED = 16
 """The greatest advance whose heights are all read."""
@@ -39,15 +41,23 @@ class BlockBatches:
         """The unread heights that the tip passed in its last advance."""
         self._old_heights: list[int] | None = None
         """The unread heights of a sample of blocks from before the run; None until the first tip."""
+        self._first_heights: range = range(0)
         self._unanswered: set[int] = set()
         """Recent heights without a response yet. A query with a long ``every`` skips most batches."""
         self._neighbours: set[int] = set()
         """The unread heights next to a replaced block, which bound the depth of its reorg."""
 
+    @property
+    def has_unread_first_heights(self) -> bool:
+        """Whether the run's first tip, or one of the heights just below it, still awaits its batch."""
+        return not self._unanswered.isdisjoint(self._first_heights)
+
     def saw_responses(self, heights: Iterable[int]) -> None:
         """Record that a batch has read these heights."""
         self._unanswered -= (read := set(heights))
         self._neighbours -= read
+        if self._old_heights:
+            self._old_heights = [height for height in self._old_heights if height not in read]
 
     def saw_replaced(self, heights: Iterable[int], just_read: Iterable[int]) -> None:
         """Queue the heights next to replaced blocks, unless they were read together with them."""
@@ -62,6 +72,8 @@ class BlockBatches:
         """
         if self._old_heights is None:  # this is the run's first tip
             self._old_heights = _sample_old_heights(height)
+            self._first_heights = range(max(1, height - BATCH_SIZE + 1), height + 1)
+            self._unanswered.update(self._first_heights)
         if self._first_tip is None:
             self._first_tip = height
         is_small_advance = bool(self._tips) and 0 < height - self._tips[-1] <= MAX_SKIPPED
@@ -84,7 +96,7 @@ class BlockBatches:
             self._old_heights = []
 
     def next_heights(self, count: int) -> list[int]:
-        """Remove and return at most ``count`` queued heights to read in the next round.
+        """Return at most ``count`` queued heights to read in the next round.
 
         The heights that the tip has just passed come first. They are read together with one block below them
         and the tip above them, so that an empty slot among them can be recognized. For example, after the
@@ -103,10 +115,7 @@ class BlockBatches:
         self._unanswered = self._unanswered.union(heights).intersection(readable)
         self._neighbours.intersection_update(readable)
         waiting = [*sorted(self._neighbours), *sorted(self._unanswered, reverse=True)]
-        heights = list(dict.fromkeys([*heights, *waiting]))[:count]
-        while self._old_heights and len(heights) < count:
-            heights.append(self._old_heights.pop(0))
-        return heights
+        return list(dict.fromkeys([*heights, *waiting, *(self._old_heights or ())]))[:count]
 
     def empty_slots(self, results: Mapping[int, Lookup]) -> list[int]:
         """Return the heights of one round that have no block, although a lower and a higher one has.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from math import inf
 from typing import Any
 
 from runner.engine.observe.block_anchors import Anchors
@@ -13,6 +14,9 @@ from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.reorg_tracer import ReorgTracer
 from runner.judge.observed.snapshot import EMPTY, Point
+
+FIRST_BLOCKS_S = 5.0
+"""The longest wait for the blocks below a node's first tip."""
 
 
 class NodeChain:
@@ -59,6 +63,7 @@ class NodeChain:
         """The latest height that the running process reported."""
         self.first_height: int | None = None
         """The first height that the node reported."""
+        self._first_height_at = -inf
         self._latest_block: Sequence[Any] | None = None
 
     def anchor(self, name: str, t: float) -> None:
@@ -100,7 +105,7 @@ class NodeChain:
         if self.tip is not None and self.tip != self.last_height:
             self.last_height = self.tip
             if self.first_height is None:
-                self.first_height = self.tip
+                self.first_height, self._first_height_at = self.tip, t
             self.slots.saw_tip(self.tip)
             if self._batch_lookups:
                 self._batches.saw_tip(self.tip)
@@ -136,6 +141,10 @@ class NodeChain:
             lookup.new_points[self.fact] = [
                 block for block in points if self.last_height is not None and block[0] <= self.last_height
             ]
+
+    def awaits_first_blocks(self, t: float) -> bool:
+        """Return whether the blocks below the first tip are still being read, to measure reorgs."""
+        return self._batches.has_unread_first_heights and t < self._first_height_at + FIRST_BLOCKS_S
 
     def awaits_reread(self, t: float) -> bool:
         """Return whether any known block may have to be read again by ``t``."""

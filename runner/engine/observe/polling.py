@@ -257,6 +257,12 @@ class Observation:
                 for name, event_time in ended.items():
                     chain.anchors.fault_ended(name, event_time)
 
+    @property
+    def awaits_first_blocks(self) -> bool:
+        """Whether a reorg at some node could not be measured yet, since no block below its head is known."""
+        chains = (chain for record in self._sampler.records.values() for chain in record.chains.values())
+        return any(chain.awaits_first_blocks(self._last_sample_at) for chain in chains)
+
     def audit(self, nodes: Iterable[str], fetch: Fetch) -> dict[str, dict[str, NodeAudit]]:
         """Read blocks again from the running ``nodes``; return fact → the nodes of its ``audit`` event."""
         records = {node: self._sampler.records[node] for node in nodes}

@@ -13,8 +13,17 @@ def advanced(tips):
 
 def test_a_batch_repeats_the_heights_that_have_no_response_yet():
     batches, heights = advanced(range(2, 7))
-    assert sorted(heights) == [2, 3, 4, 5, 6]
+    assert sorted(heights) == [1, 2, 3, 4, 5, 6]
     batches.saw_responses(heights)
+    assert batches.next_heights(6) == []
+
+
+def test_the_blocks_from_before_the_run_are_requested_until_they_have_a_response():
+    batches, first = advanced([20])
+    assert batches.next_heights(6) == first == [20, 19, 18, 17, 16, 15]
+    batches.saw_responses(first)
+    assert batches.next_heights(6) == batches.next_heights(6) == [8]
+    batches.saw_responses([8])
     assert batches.next_heights(6) == []
 
 

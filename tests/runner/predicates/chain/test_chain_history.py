@@ -1,5 +1,7 @@
 """Claims about a chain's history, judged on what the real observation code reads from simulated chains."""
 
+import math
+
 import pytest
 
 from runner.judge.judge import judge, view_of
@@ -38,6 +40,22 @@ def test_a_reorg_of_all_nodes_is_traced_to_the_common_ancestor(depth, rate):
     assert result(chains, f"reorg_depth == {depth}") is HELD
     assert result(chains, f"fork_depth == {depth}") is HELD
     assert result(chains, "reorg_depth == 0", since=25) is HELD
+
+
+@pytest.mark.parametrize("at", [0.7, 1.2, 1.7, 2.2])
+@pytest.mark.parametrize("depth", [1, 2, 3, 5])
+def test_a_reorg_of_the_first_observed_head_is_measured_or_precedes_the_timeline(depth, at):
+    chains = heads(replacing(104 - depth, at), lambda node, t: 103 + max(0, math.ceil(t - at))).run(0.5)
+    while chains.observation.awaits_first_blocks:
+        chains.run(chains.t + 0.5)
+    zero = chains.t + 0.01
+    assert result(chains.run(15), f"reorg_depth == {depth if at > zero else 0}", since=zero) is HELD
+
+
+def test_a_node_that_stops_responding_does_not_delay_the_timeline_for_long():
+    chains = heads(tip=lambda node, t: 103 if t < 0.7 or node != "n2" else None)
+    assert chains.run(0.5).observation.awaits_first_blocks
+    assert not chains.run(6).observation.awaits_first_blocks
 
 
 def test_reorg_depth_is_known_only_as_a_range_if_the_common_ancestor_is_at_an_unobserved_height():
