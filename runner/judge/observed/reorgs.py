@@ -51,6 +51,8 @@ class _Rewind(NamedTuple):
 
     t: float
     former_tip: int
+    left_at: float
+    """When the node was last seen on its former chain. A block first seen later may be on a new one."""
     replayed_to: int
     """The greatest height that is known to be unchanged, as of ``checked_at``."""
     checked_at: float
@@ -126,7 +128,8 @@ class _NodeReorgs:
         """
         if self._may_span_restart(self._tip_seen_at, t):
             former_tip = max(self.tip, self.rewind.former_tip if self.rewind else 0)
-            self.rewind = _Rewind(t, former_tip, replayed_to=-1, checked_at=t)
+            left_at = self.rewind.left_at if self.rewind else self._tip_seen_at
+            self.rewind = _Rewind(t, former_tip, left_at, replayed_to=-1, checked_at=t)
             return
         reorg = _Reorg(
             happened_after=self._tip_seen_at,
@@ -213,7 +216,7 @@ class _NodeReorgs:
         if (rewind := self.rewind) and old.last_seen < rewind.t:
             self.reorgs.append(
                 _Reorg(
-                    happened_after=rewind.t,
+                    happened_after=rewind.left_at,
                     noticed_at=t,
                     lowest_replaced=height,
                     highest_replaced=max(height, rewind.former_tip),
@@ -284,7 +287,7 @@ class _NodeReorgs:
         above 7. If block 12 is unchanged, it was on the new chain all along, so the old chain ended below 12.
         """
         # After a restart below its former tip (a rewind), the node has replayed its chain up to this block.
-        if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed_to:
+        if (rewind := self.rewind) and old.first_seen <= rewind.left_at and height > rewind.replayed_to:
             self.rewind = rewind._replace(replayed_to=height, checked_at=t)
         for reorg in self._reorgs_since(old):
             predates_reorg = old.first_seen <= reorg.happened_after

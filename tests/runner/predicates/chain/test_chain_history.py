@@ -1,6 +1,7 @@
 """Claims about a chain's history, judged on what the real observation code reads from simulated chains."""
 
 import math
+from random import Random
 
 import pytest
 
@@ -170,6 +171,34 @@ def rewound(depth, replaced, speed=2, by_height=True):
 @pytest.mark.parametrize(("depth", "speed"), [(8, 2), (56, 2), (56, 14), (121, 2)])
 def test_a_rewind_below_the_first_observed_height_is_a_reorg(depth, speed):
     assert result(rewound(depth, True, speed).run(12), "reorg_depth <= 3") is VIOLATED
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_the_bounds_of_a_reorg_contain_its_depth(seed):
+    rng = Random(seed)
+    first, rate, at = rng.choice([8, 20, 700]), rng.choice([0, 1, 6]), rng.choice([1, 2, 6])
+    former = first + rate * at
+    depth = rng.randint(1, min(former, 30))
+    down_s, speed = rng.choice([0, 0, 1.2]), rng.choice([1, 3, 8, 40])
+    resumed = (
+        former - depth + rng.choice([-3, 0, 1, 2, depth, depth + 1] if down_s else [0, 1, depth, depth + 1])
+    )
+
+    def tip(node, t):
+        if t <= at:
+            return first + int(rate * t)
+        return (
+            None
+            if t < at + down_s
+            else min(former + int(t), max(0, resumed) + int(speed * (t - at - down_s)))
+        )
+
+    chains = heads(replacing(former - depth + 1, at + 0.1), tip).run(at + down_s // 1)
+    for node in chains.names if down_s else ():
+        chains.write("started", t=at + down_s, node=node, why="restart")
+    chains.run(50)
+    assert result(chains, f"reorg_depth < {depth}") is not HELD
+    assert result(chains, f"reorg_depth <= {depth}") is not VIOLATED
 
 
 def test_replaying_the_same_chain_from_below_the_first_observed_height_is_not_a_reorg():
