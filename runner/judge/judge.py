@@ -460,6 +460,7 @@ def view_of(
     seam: float = inf,
     is_failover: bool = False,
     is_standard: bool = False,
+    split_at: float = inf,
 ) -> View:
     """Build the view on which predicates are evaluated: the history, as of the snapshot ``now``.
 
@@ -497,6 +498,7 @@ def view_of(
         seam=seam,
         is_failover=is_failover,
         is_standard=is_standard,
+        split_at=split_at,
     )
 
 
@@ -585,6 +587,7 @@ def _window_view(
         seam=frame.event_period[1] if frame.event_period and window.phase == "during" else inf,
         is_failover=isinstance(window, Grace),
         is_standard=window.expectation.standard,
+        split_at=frame.split_at,
     )
 
 

@@ -97,9 +97,10 @@ class Anchors:
         """Record that the node has no block at a height; return the anchor that thereby counts as denied."""
         denied = set()
         for anchor in self._anchors.values():
-            if self._watched and anchor.point[0] == height:
+            if anchor.point[0] == height:
                 anchor.denials += 1
-                anchor.attempts = MAX_ATTEMPTS + 1 if anchor.denials < DENIALS else 0  # ask again at once
+                if self._watched:
+                    anchor.attempts = MAX_ATTEMPTS + 1 if anchor.denials < DENIALS else 0  # ask again at once
                 if anchor.denials == DENIALS:
                     denied.add(anchor.point)
         return sorted(denied)

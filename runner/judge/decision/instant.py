@@ -52,6 +52,8 @@ class Instant:
     is_failover: bool = field(default=False, kw_only=True)
     """Whether a ``during`` is being timed: like ``after``, but from an onset and with its own exemptions."""
     is_standard: bool = field(default=False, kw_only=True)
+    split_at: float = field(default=float("inf"), kw_only=True)
+    """In a standard invariant, when a window with other waivers takes over."""
 
     @property
     def sample_s(self) -> float:

@@ -23,6 +23,9 @@ class _History(Protocol):
     @property
     def ledgers(self) -> Mapping[str, Ledger]: ...
 
+    @property
+    def confirmations(self) -> Mapping[tuple[str, str], Confirmations]: ...
+
     def number(self, fact: str, node: str, t: float) -> float | None: ...
 
 
@@ -46,6 +49,9 @@ class MissingBlock(NamedTuple):
     height: int
     is_hole: bool
     """Whether the node serves an older block, so that pruning cannot explain it."""
+    last_read: float
+    denied_at: float
+    """Since when the node is known to lack it; inf if only the end of the run shows that."""
 
 
 class Confirmations:
@@ -74,6 +80,10 @@ class Confirmations:
     def last_read(self, point: Point) -> float:
         """Return when a block was last found unchanged; -inf if never."""
         return self._reread_times.get(point, -inf)
+
+    def denied_at(self, point: Point) -> float:
+        """Return since when the node has denied a block; inf if it has not, or has served it again."""
+        return self._denials[point].t if point in self._denials else inf
 
     def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
@@ -152,22 +162,24 @@ def replayed_fact(memory: _History, node: str, block: Point, t: float) -> str | 
     return None
 
 
-def missing_block(
+def missing_blocks(
     memory: _History, fact: str, node: str, absent: Iterable[int], served: Iterable[Point]
-) -> MissingBlock | None:
-    """Return the highest of the ``absent`` blocks that the node has reported, unless it was wiped since."""
+) -> list[MissingBlock]:
+    """Return the ``absent`` blocks that the node has reported and not lost in a wipe, highest first."""
     reports = memory.ledgers[fact].reports if fact in memory.ledgers else {}
-    heights = [
-        height
-        for height in absent
+    blocks = [
+        (height, digest)
+        for height in sorted(absent, reverse=True)
         for digest, reporters in reports.get(height, {}).items()
         if digest != EMPTY and node in reporters and memory.number(fact, node, reporters[node]) is not None
     ]
-    if not heights:
-        return None
     # A node that prunes may keep the genesis block, which some chains number 1.
-    is_hole = any(1 < height < max(heights) and digest != EMPTY for height, digest in served)
-    return MissingBlock(max(heights), is_hole)
+    oldest = min((height for height, digest in served if height > 1 and digest != EMPTY), default=inf)
+    rereads = memory.confirmations[fact, node]
+    return [
+        MissingBlock(one[0], oldest < one[0], rereads.last_read(one), rereads.denied_at(one))
+        for one in blocks
+    ]
 
 
 def _first_report(memory: _History, fact: str, node: str, block: Point) -> float:

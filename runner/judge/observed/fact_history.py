@@ -142,8 +142,8 @@ class FactHistory:
         """Node → missing fact → the current error of its query. None: the node's ``why`` covers all facts."""
         self.audit_failures: dict[tuple[str, str], str] = {}
         """Fact and node → why the final audit read no block."""
-        self.missing_blocks: dict[tuple[str, str], MissingBlock] = {}
-        """Fact and node → the highest block that it had reported, and denied in the final audit."""
+        self.missing_blocks: dict[tuple[str, str], list[MissingBlock]] = {}
+        """Fact and node → the blocks that it had reported, and denied in the final audit, highest first."""
         self.selections: dict[tuple[Bound, float], dict[str, Observed]] = {}
         """A ``where`` and the start of its window → whether each node has met it since."""
         self.slot_lapses: dict[tuple[Any, ...], Any] = {}

@@ -110,6 +110,7 @@ def standard_frames(
         part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
         events_until = index.judged_until if closes == frame.closes else closes
         part = replace(part, event_period=(opens, events_until) if events_until > closes else None)
+        part = replace(part, split_at=closes if closes < frame.closes else inf)
         if conditions(owed := for_steps(expectation, steps, scenario.network)):
             yield StandardFrame(owed, part)
 

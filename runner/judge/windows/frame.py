@@ -51,6 +51,8 @@ class Frame:
     ran_to_plan: bool = True
     """Whether the run lasted as long as planned, so that ``always`` awaits no further event."""
 
+    split_at: float = field(default=inf, kw_only=True)
+    """When a standard invariant's window closes before the run's end, because its waivers change."""
     event_period: Span | None = None
     """The period in which forbidden events count, if it is wider than ``spans``."""
     caveats: tuple[str, ...] = ()

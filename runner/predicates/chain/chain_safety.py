@@ -57,6 +57,10 @@ def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
     """Return a caveat if an ``always`` check rests on blocks that the final audit did not read again."""
     if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
         return ()
+    if view.split_at < inf and any(
+        view.memory.layers.of(node).rereads_finality for node in view.roster.members
+    ):
+        return ()  # the audit is still to come
     reason = (
         "it needs a query by $height at the end of the run"
         if view.memory.has_final_audit

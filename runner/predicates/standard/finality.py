@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from math import inf, nextafter
 
-from faults.fields import DurationField
+from faults.fields import DurationField, Targets
 from runner.judge.decision import after_fault
 from runner.judge.decision.blackouts import blackouts
 from runner.judge.decision.lost_finality import may_hide_loss
@@ -27,8 +27,8 @@ class RegainsFinality(NeverBack):
     """
 
     deadline: DurationField
-    may_resume: bool = False
-    """Whether a waiver lets nodes resume from an earlier block after some steps."""
+    resuming: tuple[str, ...] = ()
+    """The names of the nodes that a waiver lets resume from an earlier block after some steps."""
 
     def examine(self, view: View) -> Evidence:
         """Add a caveat on the nodes which needed the allowance."""
@@ -48,11 +48,11 @@ class RegainsFinality(NeverBack):
         if may_hide_loss(view, self.fact):
             reason = "all nodes restarted, and no query by $height gives 'finalized'"
             yield NotChecked("older final blocks", reason, "left_out")
-        if pruning := [node for node, block in self._missing(view).items() if not block.is_hole]:
+        if pruning := [node for node, blocks in self._missing(view).items() if not blocks[0].is_hole]:
             reason = f"{names(pruning)} no longer served them, which pruning may explain"
             yield NotChecked("older final blocks", reason, "left_out")
 
-    def _missing(self, view: View) -> dict[str, MissingBlock]:
+    def _missing(self, view: View) -> dict[str, list[MissingBlock]]:
         blocks = view.memory.missing_blocks
         nodes = view.ran(self, self.fact) if blocks else ()
         return {node: blocks[self.fact, node] for node in nodes if (self.fact, node) in blocks}
@@ -61,12 +61,23 @@ class RegainsFinality(NeverBack):
         """A node that may resume from an earlier block may skip it by a snapshot, if another has kept it."""
         missing = self._missing(view)
         is_kept = not missing.keys() >= set(view.judged(self))
+        resuming = view.targets(Targets(of=self.resuming)) if missing and self.resuming and is_kept else ()
         return {
             node: (Observed.MISMATCH, f"no longer has its final block at height {block.height}")
-            for node, block in missing.items()
-            if block.is_hole
-            if not (is_kept and (self.may_resume or view.memory.layers.of(node).has_volatile_finality))
+            for node, blocks in missing.items()
+            if not (is_kept and view.memory.layers.of(node).has_volatile_finality)
+            for block in reversed(blocks)
+            if block.is_hole and (node not in resuming or self._is_lost_in_window(view, node, block))
         }
+
+    def _is_lost_in_window(self, view: View, node: str, block: MissingBlock) -> bool:
+        """Return whether neither a waived step before the window nor one after it can have taken a block."""
+        was_there = (
+            view.since < view.memory.first_fault
+            or block.last_read >= view.since
+            or block.height >= (view.memory.number(self.fact, node, view.since) or inf)
+        )
+        return was_there and block.denied_at <= view.split_at
 
     def _rollback(self, view: View, decrease: Decrease) -> str:
         if (replay := self._replay(view, decrease)) is None:

@@ -91,8 +91,13 @@ def no_conflict(scenario: Scenario) -> Iterator[Condition]:
 def never_back(scenario: Scenario) -> Iterator[Condition]:
     """Watch ``finalized``, or else a durable ``height``."""
     deadline = Duration(deadline_of(scenario).seconds)
-    may_resume = any(one.check == "never_back" and one.steps for one in waivers_of(scenario))
-    yield from on_fact(scenario, RegainsFinality, "finalized", deadline=deadline, may_resume=may_resume)
+    resuming = tuple(
+        name
+        for one in waivers_of(scenario)
+        if one.check == "never_back" and one.steps and one.fact in ("", "finalized")
+        for name in one.nodes or ("nodes",)
+    )
+    yield from on_fact(scenario, RegainsFinality, "finalized", deadline=deadline, resuming=resuming)
     yield from on_fact(scenario, NeverBack, "height", _durable_facts)
 
 
