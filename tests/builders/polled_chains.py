@@ -24,7 +24,8 @@ def main_chain(node: str, height: int, t: float) -> str:
 class PolledChains:
     """Stands in for the driver and its link. ``tip`` gives a node's height at a time; None if it is down.
 
-    ``final`` gives a node's ``finalized`` block at a time; ``tip`` is then its ``head``.
+    ``final`` gives a node's ``finalized`` block at a time; ``tip`` is then its ``head``. The queries by
+    height are only sent at multiples of ``lookup_every_s``.
     """
 
     def __init__(
@@ -34,6 +35,7 @@ class PolledChains:
         *,
         fact: str = "finalized",
         by_height: bool = True,
+        lookup_every_s: float = EVERY_S,
         final: Callable[[str, float], tuple[int, str] | None] | None = None,
         **keys: Any,
     ) -> None:
@@ -50,7 +52,7 @@ class PolledChains:
         self.nodes = describe_nodes(self.network)
         self.names = tuple(node.name for node in self.nodes)
         self._block, self._tip, self._final, self._fact, self._heights = block, tip, final, fact, {}
-        self.t, self.events = 0.0, []
+        self.t, self.events, self._lookup_every_s = 0.0, [], lookup_every_s
         self.observation = Observation(self.scenario, self.names)
         self.observation.begin(self, swept=False)
 
@@ -87,7 +89,7 @@ class PolledChains:
         """Take samples up to a time."""
         while self.t < until:
             self.t += EVERY_S
-            requested, self._heights = self._heights, {}
+            requested, self._heights = {} if self.t % self._lookup_every_s else self._heights, {}
             due = [q for q in self._queries if q["path"] == "/tip" or q["key"] in requested]
             got = self.fetch([at_height(query, requested.get(query["key"], 0)) for query in due])
             answers = {k: r["status"] == 200 or r.get("why", f"status {r['status']}") for k, r in got.items()}

@@ -41,21 +41,18 @@ class BlockBatches:
         """The unread heights that the tip passed in its last advance."""
         self._old_heights: list[int] | None = None
         """The unread heights of a sample of blocks from before the run; None until the first tip."""
-        self._first_heights: range = range(0)
+        self.unread_first_heights: set[int] = set()
+        """Of the run's first tip and the heights just below it, those that still await their batch."""
         self._unanswered: set[int] = set()
         """Recent heights without a response yet. A query with a long ``every`` skips most batches."""
         self._neighbours: set[int] = set()
         """The unread heights next to a replaced block, which bound the depth of its reorg."""
 
-    @property
-    def has_unread_first_heights(self) -> bool:
-        """Whether the run's first tip, or one of the heights just below it, still awaits its batch."""
-        return not self._unanswered.isdisjoint(self._first_heights)
-
     def saw_responses(self, heights: Iterable[int]) -> None:
         """Record that a batch has read these heights."""
         self._unanswered -= (read := set(heights))
         self._neighbours -= read
+        self.unread_first_heights -= read
         if self._old_heights:
             self._old_heights = [height for height in self._old_heights if height not in read]
 
@@ -72,8 +69,8 @@ class BlockBatches:
         """
         if self._old_heights is None:  # this is the run's first tip
             self._old_heights = _sample_old_heights(height)
-            self._first_heights = range(max(1, height - BATCH_SIZE + 1), height + 1)
-            self._unanswered.update(self._first_heights)
+            self.unread_first_heights = set(range(max(1, height - BATCH_SIZE + 1), height + 1))
+            self._unanswered |= self.unread_first_heights
         if self._first_tip is None:
             self._first_tip = height
         is_small_advance = bool(self._tips) and 0 < height - self._tips[-1] <= MAX_SKIPPED
@@ -114,6 +111,7 @@ class BlockBatches:
         readable = range(max(1, self._tips[-1] - MAX_SKIPPED), self._tips[-1] + 1) if self._tips else ()
         self._unanswered = self._unanswered.union(heights).intersection(readable)
         self._neighbours.intersection_update(readable)
+        self.unread_first_heights.intersection_update(readable)
         waiting = [*sorted(self._neighbours), *sorted(self._unanswered, reverse=True)]
         return list(dict.fromkeys([*heights, *waiting, *(self._old_heights or ())]))[:count]
 

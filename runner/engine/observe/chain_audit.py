@@ -1,12 +1,14 @@
 """The final audit: a few heights of each chain are read again from every running node. Pure.
 
-Each round sends one request per node and fact, so a node never gets a burst of concurrent requests.
+Each round sends one request per node and fact, so a node never gets a burst of concurrent requests. If reorgs
+are measured, the audit also ends their search, as no later sample can.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
+from copy import deepcopy
 from typing import Any
 
 from runner.engine.observe.block_anchors import DENIALS
@@ -108,13 +110,15 @@ class _NodeAudit:
         self._fact = chain.fact
         self._query = chain.lookup.definition
         self._slots = chain.slots.fresh_copy()
+        self._tracer = deepcopy(chain.tracer)  # samples go on using the original
+        self._tip = -1 if chain.last_height is None else chain.last_height
         # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
         common_tip, other_shared_heights = shared[:1], shared[1:]
         pre_fault_heights = chain.anchors.heights() + (chain.final.anchors.heights() if chain.final else [])
         heights = dict.fromkeys([*common_tip, *reversed(pre_fault_heights), *other_shared_heights])
-        self._heights = [
-            height for height in heights if chain.last_height is not None and height <= chain.last_height
-        ]
+        if self._tracer and self._tip >= 0:
+            heights[self._tip] = None
+        self._heights = [height for height in heights if height <= self._tip]
         self._queue = list(self._heights)
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
@@ -134,7 +138,12 @@ class _NodeAudit:
         control_height = self._slots.next_height()
         if control_height is not None:
             return control_height
-        return self._queue.pop(0) if self._queue else None
+        if self._queue:
+            return self._queue.pop(0)
+        height = self._tracer.next_height(self._tip) if self._tracer else None
+        if height is not None and height not in self._heights:
+            self._heights.append(height)
+        return height
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
         """Return this node's request for the block at ``height``."""
@@ -149,7 +158,7 @@ class _NodeAudit:
         query = self._parse_response(height, response)
         result = query.result(self._fact)
         if result == "found":
-            self._hashes[height] = dict(query.points(self._fact))[height]
+            self._add_block(height, dict(query.points(self._fact))[height])
         else:
             if not response["status"]:  # the node did not respond at all
                 self._failures += 1
@@ -160,7 +169,12 @@ class _NodeAudit:
             self._reasons[height] = query.why or "no such block"
         # This response may complete the proof that an earlier height is an empty slot.
         if (empty_height := self._slots.add_result(height, result)) is not None:
-            self._hashes[empty_height] = EMPTY
+            self._add_block(empty_height, EMPTY)
+
+    def _add_block(self, height: int, digest: str) -> None:
+        self._hashes[height] = digest
+        if self._tracer:
+            self._tracer.check([(height, digest)], sent=self._tracer.now)
 
     def _parse_response(self, height: int, response: Mapping[str, Any]) -> QueryState:
         """Return a new query state that has seen only this response to the request for ``height``."""

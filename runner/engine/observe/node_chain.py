@@ -48,7 +48,7 @@ class NodeChain:
         self.final: FinalHeights | None = None
         # Without a lookup, an anchor cannot be requested. The tracer then follows the lists of recent blocks.
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
-        self._tracer = ReorgTracer() if needs_tracer else None
+        self.tracer = ReorgTracer() if needs_tracer else None
         """Reads former tips again, to find out whether a reorg has replaced them."""
         is_batched = fact in watched.reorgs and self.has_tip_query
         self._batch_lookups = [query for query in self._lookups if is_batched and query.definition.batched]
@@ -97,8 +97,8 @@ class NodeChain:
             block_height = point[0]
             if self.lookup is not None:
                 self.anchors.keep_control((block_height, point[1]), t)
-            if self._tracer is not None:
-                self._tracer.saw_tip((block_height, point[1]), t)
+            if self.tracer is not None:
+                self.tracer.saw_tip((block_height, point[1]), t)
         # If the node is only ever queried by height, that block may be an old one. Use its ``height`` fact.
         tip = block_height if self.has_tip_query else facts.get("height")
         self.tip = tip if isinstance(tip, int) else None
@@ -144,11 +144,11 @@ class NodeChain:
 
     def awaits_first_blocks(self, t: float) -> bool:
         """Return whether the blocks below the first tip are still being read, to measure reorgs."""
-        return self._batches.has_unread_first_heights and t < self._first_height_at + FIRST_BLOCKS_S
+        return bool(self._batches.unread_first_heights) and t < self._first_height_at + FIRST_BLOCKS_S
 
     def awaits_reread(self, t: float) -> bool:
         """Return whether any known block may have to be read again by ``t``."""
-        return self.anchors.due <= t or self._tracer is not None or self.final is not None
+        return self.anchors.due <= t or self.tracer is not None or self.final is not None
 
     def confirmed(self, t: float) -> list[Point]:
         """Return the known blocks that the latest sample read again and found unchanged.
@@ -157,13 +157,13 @@ class NodeChain:
         ``anchors`` knows the blocks saved before faults, and the tracer knows the node's former chain tips.
         """
         confirmed: set[Point] = set()
-        if self._tracer:
+        if self.tracer:
             # Blocks that were requested together, to measure the depth of a reorg, are checked together.
             batch = [query for query in self._batch_lookups if query.requested_height is not None]
             if batch:
                 points = [point for query in batch for point in query.points(self.fact)]
                 first_sent = min(query.sent for query in batch)
-                confirmed.update(self._tracer.check(points, first_sent, rereads=True))
+                confirmed.update(self.tracer.check(points, first_sent, rereads=True))
         for query in self._block_queries:
             if not query.has_new_response or query.definition.batched:
                 continue
@@ -171,12 +171,12 @@ class NodeChain:
             confirmed.update(self.anchors.check(points, query.sent))
             if self.final and query.definition.is_by_height:
                 self.final.anchors.check((one for one in points if one[0] <= self.final.tip), query.sent)
-            if self._tracer:
-                confirmed.update(self._tracer.check(points, query.sent))
-        if self._tracer and self._tracer.replaced:
+            if self.tracer:
+                confirmed.update(self.tracer.check(points, query.sent))
+        if self.tracer and self.tracer.replaced:
             if self._batch_lookups:
-                self._batches.saw_replaced(self._tracer.replaced, (height for height, _ in confirmed))
-            self._tracer.replaced.clear()
+                self._batches.saw_replaced(self.tracer.replaced, (height for height, _ in confirmed))
+            self.tracer.replaced.clear()
         return sorted(confirmed)
 
     def denied(self) -> list[Point]:
@@ -202,10 +202,10 @@ class NodeChain:
         if height is None and self.final:
             height = self.final.next_height(self.tip, t)
         self._anchors_first = not self._anchors_first
-        if height is None and (self._anchors_first or self._tracer is None):
+        if height is None and (self._anchors_first or self.tracer is None):
             height = self.anchors.routine_height(self.tip, t)
-        if height is None and self._tracer:
-            height = self._tracer.next_height(self.tip)
+        if height is None and self.tracer:
+            height = self.tracer.next_height(self.tip)
         return height
 
     def next_batch(self) -> list[tuple[QueryState, int]]:

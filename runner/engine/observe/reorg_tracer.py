@@ -23,7 +23,8 @@ class ReorgTracer:
         """Height → the hash that the node last reported for it."""
         self._first_seen: dict[int, float] = {}
         """Height → the time of the sample that first showed its current block."""
-        self._now = -inf
+        self.now = -inf
+        """The time of the latest sample with a tip."""
         self._tip: Point | None = None
         self._former_tips: dict[int, float] = {}
         """Former tips that were not read again yet → when the node was seen to leave them."""
@@ -49,7 +50,7 @@ class ReorgTracer:
 
         ``tip`` is (height, hash). Call this before ``check`` gets the sample's other blocks.
         """
-        self._now = t
+        self.now = t
         if tip == self._tip:
             return
         tip_height, tip_hash = tip
@@ -188,7 +189,7 @@ class ReorgTracer:
         if self._blocks.get(height) == digest:
             return None
         replaced_seen_at = self._first_seen.get(height)
-        self._blocks[height], self._first_seen[height] = digest, self._now
+        self._blocks[height], self._first_seen[height] = digest, self.now
         return replaced_seen_at
 
     def _search_below(self, height: int, t: float, replaced_seen_at: float) -> None:

@@ -106,7 +106,9 @@ class _NodeReorgs:
         tip_height = tip[0] if tip else self.tip
         if tip_height < self.tip:
             self._record_fall(t, tip_height)
-        for height, digest in points:
+        kept = [point for point in points if (old := self._blocks.get(point[0])) and old.digest == point[1]]
+        # A kept block also bounds a reorg that a later point reveals.
+        for height, digest in (*points, *kept):
             self._store_block(t, height, digest, tip_height)
         if tip:
             if self.rewind and tip_height >= self.rewind.former_tip:

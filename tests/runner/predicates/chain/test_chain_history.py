@@ -53,10 +53,46 @@ def test_a_reorg_of_the_first_observed_head_is_measured_or_precedes_the_timeline
     assert result(chains.run(15), f"reorg_depth == {depth if at > zero else 0}", since=zero) is HELD
 
 
-def test_a_node_that_stops_responding_does_not_delay_the_timeline_for_long():
-    chains = heads(tip=lambda node, t: 103 if t < 0.7 or node != "n2" else None)
-    assert chains.run(0.5).observation.awaits_first_blocks
-    assert not chains.run(6).observation.awaits_first_blocks
+@pytest.mark.parametrize(("lookup_every_s", "until"), [(0.5, 1), (2, 2), (60, 5.5)])
+def test_the_timeline_waits_for_the_first_blocks_but_not_for_long(lookup_every_s, until):
+    chains = heads(tip=lambda node, t: 103, lookup_every_s=lookup_every_s)
+    assert chains.run(until - 0.5).observation.awaits_first_blocks
+    assert not chains.run(until).observation.awaits_first_blocks
+
+
+def audited(chains, delay_s):
+    chains.t += delay_s
+    chains.write("audit", fact="head", nodes=chains.audit())
+    return chains
+
+
+@pytest.mark.parametrize("at", [18.7, 19.2, 19.7, 20.1])
+@pytest.mark.parametrize("depth", [1, 2, 3, 7, 30])
+@pytest.mark.parametrize("lead", [0, 2])
+def test_the_final_audit_measures_a_reorg_at_the_end_of_the_run(lead, depth, at):
+    def tip(node, t):
+        return 100 + int(2 * t) + lead * (node == "n1")
+
+    def block(node, height, t):
+        return replacing(tip(node, at) + 1 - depth, at)(node, height, t)
+
+    assert result(audited(heads(block, tip).run(20), 0.2), f"reorg_depth == {depth}") is HELD
+
+
+@pytest.mark.parametrize("lookup_every_s", [0.5, 2])
+@pytest.mark.parametrize("seed", range(12))
+def test_routine_reorgs_of_one_block_are_measured_whenever_the_run_ends(seed, lookup_every_s):
+    rng = Random(seed)
+    phase, until, delay_s = rng.uniform(0, 1.8), rng.uniform(10, 14), rng.uniform(0.05, 0.45)
+
+    def tip(node, t):
+        return 1000 + int((t + phase) / 0.6)
+
+    def block(node, height, t):
+        return f"{'uncle' if height == tip(node, t) and height % 3 == 2 else 'main'}{height}"
+
+    chains = heads(block, tip, lookup_every_s=lookup_every_s).run(until)
+    assert result(audited(chains, delay_s), "reorg_depth <= 1", since=4) is HELD
 
 
 def test_reorg_depth_is_known_only_as_a_range_if_the_common_ancestor_is_at_an_unobserved_height():
