@@ -59,7 +59,7 @@ class Succession:
         """Return whether a value is the first after a kill. ``since`` is the date of the previous value."""
         view, node = self._view, self._node
         series = view.memory.series(self._fact).get(node)
-        for process in self._after_kills():
+        for process in self.after_kills():
             if since <= process.started and process.predecessor_until < date:
                 # After a restart between two polls, the new process may have repeated the previous value.
                 polled = view.first_after(node, self._fact, process.started)
@@ -72,14 +72,14 @@ class Succession:
         poll_s = self._view.memory.visibility.poll_interval_s(self._fact)
         start = end - poll_s - resolution_s(self._view.sample_s)
         reports = self._view.memory.whole().values(self._fact, self._node, -inf)
-        for process in self._after_kills():
+        for process in self.after_kills():
             former = max((value for t, value in reports if t <= process.predecessor_until), default=-inf)
             is_back = any(process.started < t <= start and value >= former for t, value in reports)
             if former > -inf and process.started <= end and not is_back:
                 return True
         return False
 
-    def _after_kills(self) -> list[Process]:
+    def after_kills(self) -> list[Process]:
         """Return the processes whose predecessor completed no graceful stop."""
         view, node = self._view, self._node
         stops = {

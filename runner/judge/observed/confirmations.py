@@ -49,7 +49,9 @@ class MissingBlock(NamedTuple):
     height: int
     is_hole: bool
     """Whether the node serves an older block, so that pruning cannot explain it."""
-    last_read: float
+    reported_at: float
+    seen_at: float
+    """When the node was last known to have it."""
     denied_at: float
     """Since when the node is known to lack it; inf if only the end of the run shows that."""
 
@@ -81,9 +83,12 @@ class Confirmations:
         """Return when a block was last found unchanged; -inf if never."""
         return self._reread_times.get(point, -inf)
 
-    def denied_at(self, point: Point) -> float:
-        """Return since when the node has denied a block; inf if it has not, or has served it again."""
-        return self._denials[point].t if point in self._denials else inf
+    def missing(self, point: Point, reported_at: float, *, is_hole: bool) -> MissingBlock:
+        """Date the loss of a block that the node lacks at the end of the run."""
+        denied_at = self._denials[point].t if point in self._denials else inf
+        return MissingBlock(
+            point[0], is_hole, reported_at, max(reported_at, self.last_read(point)), denied_at
+        )
 
     def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
@@ -167,18 +172,13 @@ def missing_blocks(
 ) -> list[MissingBlock]:
     """Return the ``absent`` blocks that the node has reported and not lost in a wipe, highest first."""
     reports = memory.ledgers[fact].reports if fact in memory.ledgers else {}
-    blocks = [
-        (height, digest)
+    # A node that prunes may keep the genesis block, which some chains number 1.
+    oldest = min((height for height, digest in served if height > 1 and digest != EMPTY), default=inf)
+    return [
+        memory.confirmations[fact, node].missing((height, digest), reporters[node], is_hole=oldest < height)
         for height in sorted(absent, reverse=True)
         for digest, reporters in reports.get(height, {}).items()
         if digest != EMPTY and node in reporters and memory.number(fact, node, reporters[node]) is not None
-    ]
-    # A node that prunes may keep the genesis block, which some chains number 1.
-    oldest = min((height for height, digest in served if height > 1 and digest != EMPTY), default=inf)
-    rereads = memory.confirmations[fact, node]
-    return [
-        MissingBlock(one[0], oldest < one[0], rereads.last_read(one), rereads.denied_at(one))
-        for one in blocks
     ]
 
 

@@ -1,5 +1,6 @@
 """A node may report an unbroken ``finalized``, and yet have lost blocks below it in a restart."""
 
+import json
 from random import Random
 
 import pytest
@@ -17,29 +18,39 @@ ALL = ("n1", "n2", "n3")
 RESUMING = {"check": "never_back", "steps": "crash", "reason": "a node may resume from an earlier block"}
 
 
-def no_rollback(seed, lacks, nodes=ALL, *, wipes=False, other_at=None, **keys):
-    """``lacks`` gets a height, the last one before the kill, and the present one.
+def no_rollback(
+    seed, lacks, nodes=ALL, *, rate=0, killed=ALL, ends="kill", other="n3", other_at=None, preset=None, **keys
+):
+    """``lacks`` gets a height, the last one before the step ``crash``, and the present one.
 
-    At ``other_at``, the step ``other`` kills n3 without harm.
+    That step ``ends`` the nodes by a "kill", a "wipe" or a "stop". At ``other_at``, the step ``other`` kills
+    one node without harm. ``preset`` is the path for a preset that declares ``volatile_finality``.
     """
     rng = Random(seed)
-    rate, first = rng.choice([1, 4, 30]), rng.choice([0, 100])
+    rate, first = rate or rng.choice([1, 4, 30]), rng.choice([0, 100])
 
     def tip(node, t):
-        is_other = other_at and node == "n3" and other_at < t < other_at + 2
-        return None if KILLED < t < BACK or is_other else first + int(rate * t)
+        is_other = other_at and node == other and other_at < t < other_at + 2
+        return None if (node in killed and KILLED < t < BACK) or is_other else first + int(rate * t)
 
     def block(node, height, t):
         is_missing = node in nodes and t > BACK and lacks(height, tip(node, 12), tip(node, t))
         return None if is_missing else f"main{height}"
 
-    journal = Journal(World(list(ALL)), END).kill(KILLED, BACK, list(ALL), wipe=wipes)
-    timeline = [{"for": "2s", "kill": "nodes", "name": "crash"}]
+    journal = Journal(World(list(ALL)), END).kill(KILLED, BACK, list(killed), wipe=ends == "wipe")
+    for node in killed if ends == "stop" else ():
+        journal.add("stopping", KILLED + 0.006, node=node, signal="term", timeout_s=10)
+        journal.add("stopped", KILLED + 0.02, node=node, text="", forced=False, code=0)
+    timeline = [{"for": "2s", "kill": list(killed), "name": "crash"}]
     if other_at:
-        journal.kill(other_at, other_at + 2, ["n3"], "other")
-        timeline.insert(other_at > KILLED, {"for": "2s", "kill": "n3", "name": "other"})
+        journal.kill(other_at, other_at + 2, [other], "other")
+        timeline.insert(other_at > KILLED, {"for": "2s", "kill": other, "name": "other"})
     run, *events = PolledChains(block, tip).follow(journal.events(), audits=True)
-    observe = [{"http": path, "facts": {"finalized": ["height", "hash"]}} for path in ("/", "/$height")]
+    query = {"ports": {"a": 1}, "facts": {"finalized": ["height", "hash"]}}
+    observe = [query | {"http": path} for path in ("/", "/$height")]
+    if preset:
+        preset.write_text(json.dumps({"protocol": {"volatile_finality": True}, "observe": observe}))
+        observe = str(preset)
     network = {"driver": "local", "nodes": {"count": 3, "run": ["x"], "ports": {"a": 1}}, "observe": observe}
     scenario = {"seatrial": 2, "network": network, "timeline": timeline, "limits": {"lose_quorum": True}}
     run |= {"nodes": [node | {"group": "nodes"} for node in run["nodes"]]}
@@ -71,7 +82,7 @@ def test_pruning_is_no_loss_but_leaves_the_blocks_unchecked(seed, kept_first, ke
 
 
 def test_a_wiped_node_owes_no_old_block(seed):
-    assert outcome(seed, hole(5), wipes=True) == (set(), False)
+    assert outcome(seed, hole(5), ends="wipe") == (set(), False)
 
 
 @pytest.mark.parametrize(("nodes", "lost_at"), [(ALL, ALL), (ALL[:2], ())])
@@ -94,6 +105,48 @@ def test_a_waiver_excuses_a_missing_block_only_at_its_nodes(seed, other_at, scop
 def test_a_waiver_does_not_excuse_a_block_that_another_step_took(seed, other_at, scope):
     waiver = RESUMING | {"steps": "other"} | scope
     assert outcome(seed, hole(5), ["n1"], other_at=other_at, waive=waiver)[0] == {"n1"}
+
+
+@pytest.mark.parametrize(
+    ("other", "other_at"), [("n1", 14.4), ("n3", 14.4), ("n3", 14.9), ("n3", 15.4), ("n1", 9.6)]
+)
+def test_a_loss_that_an_unwaived_restart_may_explain_is_not_excused(seed, other, other_at):
+    steps = {"other": other, "other_at": other_at, "waive": RESUMING | {"steps": "other"}}
+    assert no_rollback(seed, hole(5), ["n1"], **steps)[0].verdict != "held"
+    assert no_rollback(seed, hole(0), ["n1"], **steps)[0].verdict == "held"
+
+
+@pytest.mark.parametrize(("other_at", "verdict"), [(4.1, "held"), (14.6, "unknown")])
+def test_a_running_node_is_excused_only_if_no_unwaived_fault_may_explain_its_loss(seed, other_at, verdict):
+    too_wide_for_empty_slots = hole(100)
+    steps = {"killed": ["n2"], "other_at": other_at, "waive": RESUMING}
+    assert no_rollback(seed, too_wide_for_empty_slots, ["n1"], rate=30, **steps)[0].verdict == verdict
+
+
+def test_a_loss_that_a_waived_restart_may_explain_is_no_violation(seed):
+    result, _ = no_rollback(seed, hole(5), ["n1"], other="n1", other_at=14.6, waive=RESUMING)
+    assert result.verdict == "unknown"
+
+
+def test_an_earlier_restart_that_kept_a_block_does_not_undo_the_waiver(seed):
+    assert outcome(seed, hole(1), ["n1"], other="n1", other_at=4.1, waive=RESUMING)[0] == set()
+
+
+@pytest.mark.parametrize(
+    ("steps", "verdict"),
+    [
+        ({}, "held"),
+        ({"other": "n1", "other_at": 22.1}, "held"),
+        ({"killed": ["n2"]}, "violated"),
+        ({"killed": ["n2"], "other": "n1", "other_at": 4.1}, "violated"),
+        ({"ends": "stop"}, "violated"),
+        ({"ends": "stop", "other": "n1", "other_at": 22.1}, "violated"),
+        ({"ends": "stop", "other": "n1", "other_at": 14.4}, "unknown"),
+    ],
+)
+def test_volatile_finality_excuses_only_a_block_that_a_kill_took(seed, steps, verdict, tmp_path):
+    result, _ = no_rollback(seed, hole(1), ["n1"], preset=tmp_path / "chain.json", **steps)
+    assert result.verdict == verdict
 
 
 def test_a_waiver_of_the_last_step_does_not_hide_the_final_audit(seed):
