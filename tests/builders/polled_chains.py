@@ -25,7 +25,8 @@ class PolledChains:
     """Stands in for the driver and its link. ``tip`` gives a node's height at a time; None if it is down.
 
     ``final`` gives a node's ``finalized`` block at a time; ``tip`` is then its ``head``. The queries by
-    height are only sent at multiples of ``lookup_every_s``.
+    height are only sent at multiples of ``lookup_every_s``. ``offset_s`` gets a request's path, and says how
+    long after the sample's time the node builds its response.
     """
 
     def __init__(
@@ -36,6 +37,7 @@ class PolledChains:
         fact: str = "finalized",
         by_height: bool = True,
         lookup_every_s: float = EVERY_S,
+        offset_s: Callable[[str], float] = lambda path: 0.0,
         final: Callable[[str, float], tuple[int, str] | None] | None = None,
         **keys: Any,
     ) -> None:
@@ -52,7 +54,8 @@ class PolledChains:
         self.nodes = describe_nodes(self.network)
         self.names = tuple(node.name for node in self.nodes)
         self._block, self._tip, self._final, self._fact, self._heights = block, tip, final, fact, {}
-        self.t, self.events, self._lookup_every_s = 0.0, [], lookup_every_s
+        self._lookup_every_s, self._offset_s = lookup_every_s, offset_s
+        self.t, self.events = 0.0, []
         self.observation = Observation(self.scenario, self.names)
         self.observation.begin(self, swept=False)
 
@@ -75,14 +78,15 @@ class PolledChains:
         return {get["key"]: self._respond(get["node"], get["path"]) for get in gets}
 
     def _respond(self, node: str, path: str) -> Mapping[str, Any]:
-        tip = self._tip(node, self.t)
+        t = self.t + self._offset_s(path)
+        tip = self._tip(node, t)
         if tip is None:
             return {"status": 0, "why": "refused"}
         height = tip if path == "/tip" else int(path.rpartition("/")[2])
-        digest = self._block(node, height, self.t) if height <= tip else None
+        digest = self._block(node, height, t) if height <= tip else None
         if not isinstance(digest, str):
             return {"status": digest or 404}
-        final = {"final": self._final(node, self.t)} if self._final else {}
+        final = {"final": self._final(node, t)} if self._final else {}
         return {"status": 200, "body": json.dumps({"height": height, "hash": digest, **final})}
 
     def run(self, until: float) -> PolledChains:

@@ -8,10 +8,11 @@ as one.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from functools import partial
 from math import inf
+from operator import attrgetter
 from typing import NamedTuple
 
 from runner.judge.observed.placement import START_NOTICED_S, Placement
@@ -72,6 +73,27 @@ class _Reorg:
     """The greatest height that was certainly kept."""
     lowest_is_buried: bool = True
     """Whether the block at ``lowest_replaced`` had a descendant."""
+
+
+def _with_unions(reorgs: Sequence[_Reorg], delay_s: float) -> Iterator[tuple[_Reorg, float]]:
+    """Yield each reorg, and each wider one that may have been recorded as several, with its last notice.
+
+    A sample is not atomic, and a response can be late. So a block of the old chain can be reported up to
+    ``delay_s`` after its reorg was noticed, and its replacement then looks like a second, adjacent reorg.
+    """
+    unions = list(reorgs)
+    for index, later in enumerate(reorgs):
+        yield later, later.noticed_at
+        first = bisect_left(reorgs, later.happened_after - delay_s, hi=index, key=attrgetter("noticed_at"))
+        for position in range(first, index):
+            one = unions[position]
+            if later.highest_kept <= one.max_old_tip and one.highest_kept <= later.max_old_tip:
+                unions[position] = replace(
+                    one,
+                    highest_kept=min(one.highest_kept, later.highest_kept),
+                    max_old_tip=max(one.max_old_tip, later.max_old_tip),
+                )
+                yield unions[position], later.noticed_at
 
 
 class _NodeReorgs:
@@ -338,10 +360,11 @@ class Reorgs:
         self._catch_up()
         node_reorgs = self._nodes.get(node) or self._empty(node)
         search_s = SEARCH_SAMPLES * sample_s
+        reread_s = REREAD_SAMPLES * sample_s
+        reorgs = [reorg for reorg in node_reorgs.reorgs if reorg.noticed_at >= since]
         depths = [
-            Depth(*node_reorgs.bounds(reorg), searching=now - reorg.noticed_at < search_s)
-            for reorg in node_reorgs.reorgs
-            if reorg.noticed_at >= since
+            Depth(*node_reorgs.bounds(reorg), searching=now - noticed_at < search_s)
+            for reorg, noticed_at in _with_unions(reorgs, reread_s)
         ]
         # The node restarted below its former tip. Any block that it has not replayed yet may still be
         # replaced.
@@ -353,7 +376,6 @@ class Reorgs:
             )
         # An advance of the tip can hide a reorg to a longer chain, until an earlier block is read again.
         # That normally takes at most ``reread_s``. If it is overdue, any block may have been replaced.
-        reread_s = REREAD_SAMPLES * sample_s
         if now - node_reorgs.unverified_since > reread_s:
             depths.append(Depth(most=node_reorgs.tip))
         # The same applies to a single advance, even if blocks from after it were read again.

@@ -343,6 +343,18 @@ def _is_routine(leaf: Is, view: View, node: str) -> bool:
     return depth is not None and examine_value(view, leaf.bound, depth.most)[0][0] is Observed.MATCH
 
 
+def has_rare_reorg(that: That, view: View) -> bool:
+    """Return whether an expression bounds a depth at a node with an unmeasured reorg that is not routine."""
+    for leaf in leaves(that):
+        if isinstance(leaf, Is) and leaf.bound.fact in DEPTHS:
+            for node in view.judged(leaf):
+                reorgs = view.of_layer(node).memory.reorgs
+                depth = reorgs.depth(node, view.since, view.now.t, view.sample_s)
+                if 0 < depth.least < depth.most and reorgs.routine_depth(node, view.since, inf) is None:
+                    return True
+    return False
+
+
 def counts_events(expression: That) -> bool:
     """Return whether an expression forbids events that have a time of their own, such as a reorg.
 

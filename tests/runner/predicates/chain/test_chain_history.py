@@ -237,6 +237,51 @@ def test_the_bounds_of_a_reorg_contain_its_depth(seed):
     assert result(chains, f"reorg_depth <= {depth}") is not VIOLATED
 
 
+@pytest.mark.parametrize("seed", range(60))
+def test_a_reorg_between_the_responses_of_one_sample_keeps_its_depth(seed):
+    rng = Random(seed)
+    rate, at, depth = rng.choice([0.5, 1, 2, 6]), rng.uniform(8, 10), rng.choice([1, 2, 3, 5, 12])
+    gain, head_s, lookup_s = rng.choice([0, 0, 1, 3]), rng.uniform(-0.7, 0.4), rng.uniform(-0.7, 0.4)
+
+    def tip(node, t):
+        return 200 + int(rate * t) + gain * (t > at)
+
+    def offset_s(path):
+        return head_s if path == "/tip" else lookup_s + rng.uniform(0, 0.1)
+
+    ancestor = tip("n1", at) - depth
+    chains = heads(replacing(ancestor + 1, at), tip, offset_s=offset_s).run(25)
+    last_old_head = max(tip("n1", t) for i in range(50) if (t := i / 2 + head_s) <= at)
+    assert result(chains, f"reorg_depth < {last_old_head - ancestor}") is not HELD
+    assert result(chains, f"reorg_depth <= {depth}") is not VIOLATED
+    assert rate > 2 or depth > 5 or result(chains, f"reorg_depth <= {depth + gain + 2}") is HELD
+
+
+@pytest.mark.parametrize("fact", ["reorg_depth", "fork_depth"])
+@pytest.mark.parametrize(
+    ("reorgs", "verdict"),
+    [
+        ({}, "held"),
+        ({20.2: 1}, "held"),
+        ({20.2: 30}, "unknown"),
+        ({8.2: 1, 11.2: 1, 14.2: 1, 20.2: 4}, "held"),
+    ],
+)
+def test_a_reorg_after_the_final_heal_must_be_measured_unless_it_is_routine(fact, reorgs, verdict):
+    def block(node, height, t):
+        branch = max(
+            (at for at, depth in reorgs.items() if at < t and height > 100 + 2 * at - depth), default=0
+        )
+        return f"{branch}-{height}"
+
+    chains = heads(block, lambda node, t: 100 + int(2 * t))
+    events = chains.follow(Journal(World(list(chains.names)), 20.1).events()[:-2], audits=True)
+    last = chains.run(20.5).events[-1]
+    events += [last, {"t": 20.9, "event": "end", "why": "plan"}]
+    (claim,) = judge(scenario(expect("always", f"{fact} <= 10")), events).expectations
+    assert claim.verdict == verdict
+
+
 def test_replaying_the_same_chain_from_below_the_first_observed_height_is_not_a_reorg():
     assert result(rewound(56, False, speed=10).run(20), "reorg_depth <= 3") is HELD
 
