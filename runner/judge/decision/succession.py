@@ -12,7 +12,7 @@ from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
 
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
-    from runner.judge.observed.confirmations import Denial
+    from runner.judge.observed.confirmations import Denial, MissingBlock
     from runner.judge.observed.placement import Process
 
 
@@ -59,7 +59,7 @@ class Succession:
         """Return whether a value is the first after a kill. ``since`` is the date of the previous value."""
         view, node = self._view, self._node
         series = view.memory.series(self._fact).get(node)
-        for process in self.after_kills():
+        for process in self._after_kills():
             if since <= process.started and process.predecessor_until < date:
                 # After a restart between two polls, the new process may have repeated the previous value.
                 polled = view.first_after(node, self._fact, process.started)
@@ -72,14 +72,24 @@ class Succession:
         poll_s = self._view.memory.visibility.poll_interval_s(self._fact)
         start = end - poll_s - resolution_s(self._view.sample_s)
         reports = self._view.memory.whole().values(self._fact, self._node, -inf)
-        for process in self.after_kills():
+        for process in self._after_kills():
             former = max((value for t, value in reports if t <= process.predecessor_until), default=-inf)
             is_back = any(process.started < t <= start and value >= former for t, value in reports)
             if former > -inf and process.started <= end and not is_back:
                 return True
         return False
 
-    def after_kills(self) -> list[Process]:
+    def starts_after_kills(self) -> list[float]:
+        """Return when each process that followed a kill started."""
+        return [one.started for one in self._after_kills()]
+
+    def suspects(self, block: MissingBlock) -> list[float]:
+        """Return the times of what may have taken a block: the node's restarts, or else the faults."""
+        starts = (one.started for one in self._view.successors(self._node))
+        faults = (t for t, end in self._view.memory.faults if block.seen_at < end and t <= block.denied_at)
+        return [t for t in starts if block.seen_at < t <= block.denied_at] or list(faults)
+
+    def _after_kills(self) -> list[Process]:
         """Return the processes whose predecessor completed no graceful stop."""
         view, node = self._view, self._node
         stops = {

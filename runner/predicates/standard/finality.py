@@ -65,14 +65,15 @@ class RegainsFinality(NeverBack):
         holes: dict[str, NodeEvidence] = {}
         for node, blocks in missing.items():
             is_volatile = is_kept and view.memory.layers.of(node).has_volatile_finality
-            kills = [one.started for one in Succession(view, node, self.fact).after_kills() if is_volatile]
+            succession = Succession(view, node, self.fact)
+            kills = succession.starts_after_kills() if is_volatile else []
             for block in (one for one in blocks if one.is_hole):
                 text = f"no longer has its final block at height {block.height}"
                 was_killed = any(block.reported_at < t <= block.denied_at for t in kills)
                 if not was_killed and (node not in resuming or self._is_lost_in_window(view, node, block)):
                     holes[node] = Observed.MISMATCH, text
                     break
-                unexcused = (t for t in _suspects(view, node, block) if t not in kills)
+                unexcused = (t for t in succession.suspects(block) if t not in kills)
                 if any(view.since <= t < view.split_at for t in unexcused):
                     text += ", and may have lost it in a fault that does not excuse that"
                     holes.setdefault(node, (Observed.GAP, text))
@@ -135,11 +136,3 @@ class RegainsFinality(NeverBack):
                 if height <= former and sum(node in by for by in ledger.rivals(height).values()) > 1:
                     return int(height)
         return None
-
-
-def _suspects(view: View, node: str, block: MissingBlock) -> list[float]:
-    """Return the times of what may have taken a block: the node's restarts, or else the starts of faults."""
-    restarts = [
-        one.started for one in view.successors(node) if block.seen_at < one.started <= block.denied_at
-    ]
-    return restarts or [t for t, end in view.memory.faults if block.seen_at < end and t <= block.denied_at]
