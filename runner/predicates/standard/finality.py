@@ -65,19 +65,23 @@ class RegainsFinality(NeverBack):
         holes: dict[str, NodeEvidence] = {}
         for node, blocks in missing.items():
             is_volatile = is_kept and view.memory.layers.of(node).has_volatile_finality
-            succession = Succession(view, node, self.fact)
-            kills = succession.starts_after_kills() if is_volatile else []
-            for block in (one for one in blocks if one.is_hole):
-                text = f"no longer has its final block at height {block.height}"
-                was_killed = any(block.reported_at < t <= block.denied_at for t in kills)
-                if not was_killed and (node not in resuming or self._is_lost_in_window(view, node, block)):
-                    holes[node] = Observed.MISMATCH, text
-                    break
-                unexcused = (t for t in succession.suspects(block) if t not in kills)
-                if any(view.since <= t < view.split_at for t in unexcused):
-                    text += ", and may have lost it in a fault that does not excuse that"
-                    holes.setdefault(node, (Observed.GAP, text))
+            kills = Succession(view, node, self.fact).starts_after_kills() if is_volatile else []
+            found = (self._hole(view, node, one, kills, node in resuming) for one in blocks if one.is_hole)
+            if worst := min(filter(None, found), key=lambda one: one[0] is Observed.GAP, default=None):
+                holes[node] = worst
         return holes
+
+    def _hole(
+        self, view: View, node: str, block: MissingBlock, kills: list[float], may_resume: bool
+    ) -> NodeEvidence | None:
+        text = f"no longer has its final block at height {block.height}"
+        was_killed = any(block.reported_at < t <= block.denied_at for t in kills)
+        if not was_killed and (not may_resume or self._is_lost_in_window(view, node, block)):
+            return Observed.MISMATCH, text
+        suspects = Succession(view, node, self.fact).suspects(block)
+        if any(view.since <= t < view.split_at for t in suspects if t not in kills):
+            return Observed.GAP, f"{text}, and may have lost it in a fault that does not excuse that"
+        return None
 
     def _is_lost_in_window(self, view: View, node: str, block: MissingBlock) -> bool:
         """Return whether neither a waived step before the window nor one after it can have taken a block."""
