@@ -22,7 +22,7 @@ from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.predicates import custom
 from runner.predicates.connections.reported import graph_needs
 from runner.predicates.facts.bounds import examine_bound, needs_of
-from runner.predicates.facts.node_bounds import DEPTHS, examine_fact, examine_value
+from runner.predicates.facts.node_bounds import DEPTHS, examine_fact, examine_value, varies
 from runner.predicates.facts.where import over_selections
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer, Finding, Predicate
@@ -328,31 +328,39 @@ def _unchecked_nodes(leaf: Is | Named, view: View) -> dict[str, NodeEvidence]:
 def _open_reorgs(leaf: Is, view: View) -> Iterator[tuple[str, NodeEvidence]]:
     """Yield the nodes that may yet replace their chain, or whose reorg may exceed the bound."""
     for node in view.judged(leaf):
+        settled = after_fault.owing(view, [node]).get(node, view.since) + STARTUP_GRACE_S
         if after_fault.is_in(view, node, [State.CATCHING_UP]):
             yield node, (Observed.PENDING, "is still catching up")
-        elif view.of_layer(node).memory.reorgs.depth(node, view.since, view.now.t, view.sample_s).least:
-            (outcome, text), _ = examine_fact(view, node, leaf.bound)
-            if outcome is Observed.GAP or (outcome is Observed.PENDING and not _is_routine(leaf, view, node)):
-                yield node, (outcome, text)
+        elif evidence := _unmeasured_reorg(leaf, view, node, routine_after=settled):
+            yield node, evidence
 
 
-def _is_routine(leaf: Is, view: View, node: str) -> bool:
-    """Return whether only reorgs from well after the last fault are unmeasured, as some always are."""
-    settled = after_fault.owing(view, [node]).get(node, view.since) + STARTUP_GRACE_S
-    depth = view.of_layer(node).memory.reorgs.routine_depth(node, view.since, settled)
-    return depth is not None and examine_value(view, leaf.bound, depth.most)[0][0] is Observed.MATCH
+def has_unmeasured_reorg(that: That, view: View) -> bool:
+    """Return whether a bound on a depth is open at the last sample, which follows the final audit."""
+    depths = (leaf for leaf in leaves(that) if isinstance(leaf, Is) and leaf.bound.fact in DEPTHS)
+    view = replace(view, window_has_closed=False)
+    return any(
+        _unmeasured_reorg(leaf, view, node, routine_after=-inf)
+        for leaf in depths
+        for node in view.judged(leaf)
+    )
 
 
-def has_rare_reorg(that: That, view: View) -> bool:
-    """Return whether an expression bounds a depth at a node with an unmeasured reorg that is not routine."""
-    for leaf in leaves(that):
-        if isinstance(leaf, Is) and leaf.bound.fact in DEPTHS:
-            for node in view.judged(leaf):
-                reorgs = view.of_layer(node).memory.reorgs
-                depth = reorgs.depth(node, view.since, view.now.t, view.sample_s)
-                if 0 < depth.least < depth.most and reorgs.routine_depth(node, view.since, inf) is None:
-                    return True
-    return False
+def _unmeasured_reorg(leaf: Is, view: View, node: str, *, routine_after: float) -> NodeEvidence | None:
+    """Return why a reorg leaves a bound open. Some chains have one at any moment, so routine ones pass."""
+    reorgs = view.of_layer(node).memory.reorgs
+    if not reorgs.depth(node, view.since, view.now.t, view.sample_s).least:
+        return None
+
+    def is_allowed(depth: int) -> bool:
+        return not varies(view, leaf.bound, 0, depth)
+
+    (outcome, text), _ = examine_fact(view, node, leaf.bound)
+    is_open = outcome is Observed.GAP or (
+        outcome is Observed.PENDING
+        and not reorgs.are_routine(node, view.since, routine_after, view.sample_s, is_allowed)
+    )
+    return (outcome, text) if is_open else None
 
 
 def counts_events(expression: That) -> bool:

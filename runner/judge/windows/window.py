@@ -26,7 +26,7 @@ from runner.judge.signals.expressions import (
     conjuncts,
     counts_events,
     evaluate,
-    has_rare_reorg,
+    has_unmeasured_reorg,
     has_where,
     is_clean,
     is_cumulative,
@@ -445,13 +445,13 @@ class Window:
                 self._record_nodes(view.now.t, finding)
             elif finding.early and had_held:
                 track.withdrawn = finding
-            elif track.last.early and self._awaits_measurement(track, view):
+            elif track.last.early and (
+                has_unmeasured_reorg(track.that, view)
+                if self.phase == "always"
+                else counts_events(track.that)
+            ):
                 is_unmeasured = finding.answer is Answer.UNKNOWN and not finding.neutral  # as a late reorg is
                 track.withdrawn = finding._replace(overall=True) if is_unmeasured else None
-
-    def _awaits_measurement(self, track: Track, view: View) -> bool:
-        """A reorg after the final audit cannot be traced, and some chains have one at any moment."""
-        return has_rare_reorg(track.that, view) if self.phase == "always" else counts_events(track.that)
 
     def _record_last_events(self, track: Track, view: View) -> None:
         """Look for a forbidden event between the last sample and the window's close."""

@@ -257,17 +257,21 @@ def test_a_reorg_between_the_responses_of_one_sample_keeps_its_depth(seed):
     assert rate > 2 or depth > 5 or result(chains, f"reorg_depth <= {depth + gain + 2}") is HELD
 
 
-@pytest.mark.parametrize("fact", ["reorg_depth", "fork_depth"])
+@pytest.mark.parametrize("that", ["reorg_depth <= 10", "fork_depth <= 10", {"not": "reorg_depth > 10"}])
 @pytest.mark.parametrize(
     ("reorgs", "verdict"),
     [
         ({}, "held"),
         ({20.2: 1}, "held"),
         ({20.2: 30}, "unknown"),
-        ({8.2: 1, 11.2: 1, 14.2: 1, 20.2: 4}, "held"),
+        ({8.2: 1, 11.2: 1, 20.2: 30}, "unknown"),
+        ({8.2: 1, 11.2: 1, 14.2: 1, 20.2: 30}, "unknown"),
+        ({8.2: 4, 12.2: 4, 20.2: 4}, "unknown"),
+        ({4.2: 1, 8.2: 1, 12.2: 4, 20.2: 4}, "unknown"),
+        ({4.2: 4, 8.2: 4, 12.2: 4, 20.2: 4}, "held"),
     ],
 )
-def test_a_reorg_after_the_final_heal_must_be_measured_unless_it_is_routine(fact, reorgs, verdict):
+def test_a_reorg_after_the_final_heal_must_be_measured_unless_it_is_routine(that, reorgs, verdict):
     def block(node, height, t):
         branch = max(
             (at for at, depth in reorgs.items() if at < t and height > 100 + 2 * at - depth), default=0
@@ -278,8 +282,25 @@ def test_a_reorg_after_the_final_heal_must_be_measured_unless_it_is_routine(fact
     events = chains.follow(Journal(World(list(chains.names)), 20.1).events()[:-2], audits=True)
     last = chains.run(20.5).events[-1]
     events += [last, {"t": 20.9, "event": "end", "why": "plan"}]
-    (claim,) = judge(scenario(expect("always", f"{fact} <= 10")), events).expectations
+    (claim,) = judge(scenario(expect("always", that)), events).expectations
     assert claim.verdict == verdict
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_routine_reorgs_do_not_excuse_a_deeper_one_at_the_end_of_a_run(seed):
+    rng = Random(seed)
+    last_at = rng.choice([29.2, 29.7, 30.2])
+    reorgs = {at + 0.2: 1 for at in rng.sample(range(4, 27, 4), rng.randrange(7))} | {last_at: 30}
+
+    def block(node, height, t):
+        branches = (at for at, depth in reorgs.items() if at < t and height > 100 + 2 * at - depth)
+        return f"{max(branches, default=0)}-{height}"
+
+    chains = heads(block, lambda node, t: 100 + int(2 * t))
+    events = chains.follow(Journal(World(list(chains.names)), 30.1).events()[:-2], audits=rng.random() < 0.5)
+    events += [chains.run(30.5).events[-1], {"t": 30.9, "event": "end", "why": "plan"}]
+    (claim,) = judge(scenario(expect("always", "reorg_depth <= 10")), events).expectations
+    assert claim.verdict != "held"
 
 
 def test_replaying_the_same_chain_from_below_the_first_observed_height_is_not_a_reorg():
