@@ -83,11 +83,33 @@ class Succession:
         """Return when each process that followed a kill started."""
         return [one.started for one in self._after_kills()]
 
+    def served_at(self, block: MissingBlock) -> float:
+        """Return when the node certainly still had a block. A new process may name one that it lacks."""
+        memory = self._view.memory
+        is_named = memory.number(self._fact, self._node, block.seen_at) == block.height
+        return block.reported_at if is_named else max(block.reported_at, block.seen_at - memory.sample_s)
+
     def suspects(self, block: MissingBlock) -> list[float]:
-        """Return the times of what may have taken a block: the node's restarts, or else the faults."""
-        starts = (one.started for one in self._view.successors(self._node))
-        faults = (t for t, end in self._view.memory.faults if block.seen_at < end and t <= block.denied_at)
-        return [t for t in starts if block.seen_at < t <= block.denied_at] or list(faults)
+        """Return the times of what may have taken a block: the node's restarts, or else the faults.
+
+        If the hole does not look like the work of a restart, the node may also have lost it while it ran.
+        """
+        memory = self._view.memory
+        successors = self._view.successors(self._node)
+        restarted = [one for one in successors if block.seen_at < one.started <= block.denied_at]
+        starts = [one.started for one in restarted]
+        if any(self._may_skip(one, block) for one in restarted):
+            return starts
+        faults = [t for t, end in memory.faults if block.seen_at < end and t <= block.denied_at]
+        running = [max(block.seen_at, memory.first_fault - memory.sample_s)] if restarted else []
+        return [*running, *starts, *faults]
+
+    def _may_skip(self, process: Process, block: MissingBlock) -> bool:
+        """Return whether a process resumed below a block, or the hole reaches its predecessor's last one."""
+        memory, until = self._view.memory.whole(), process.predecessor_until
+        last = memory.number(self._fact, self._node, until - self._view.sample_s) or 0
+        later = (value for t, value in memory.values(self._fact, self._node, until) if t > until)
+        return block.next_served > last or any(value < block.height for value in later)
 
     def _after_kills(self) -> list[Process]:
         """Return the processes whose predecessor completed no graceful stop."""

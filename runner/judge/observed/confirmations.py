@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from typing import NamedTuple, Protocol
 
@@ -49,6 +49,8 @@ class MissingBlock(NamedTuple):
     height: int
     is_hole: bool
     """Whether the node serves an older block, so that pruning cannot explain it."""
+    next_served: float
+    """The lowest greater height at which the node is known to serve a block; inf if there is none."""
     reported_at: float
     seen_at: float
     """When the node was last known to have it."""
@@ -83,12 +85,15 @@ class Confirmations:
         """Return when a block was last found unchanged; -inf if never."""
         return self._reread_times.get(point, -inf)
 
-    def missing(self, point: Point, reported_at: float, *, is_hole: bool) -> MissingBlock:
-        """Date the loss of a block that the node lacks at the end of the run."""
+    def missing(self, point: Point, reported_at: float, served: Sequence[int]) -> MissingBlock:
+        """Date the loss of a block that the node lacks at the end of the run, when it has ``served``."""
+        height = point[0]
+        # A node that prunes may keep the genesis block, which some chains number 1.
+        is_hole = any(1 < one < height for one in served)
+        next_served = min((one for one in served if one > height), default=inf)
         denied_at = self._denials[point].t if point in self._denials else inf
-        return MissingBlock(
-            point[0], is_hole, reported_at, max(reported_at, self.last_read(point)), denied_at
-        )
+        seen_at = max(reported_at, self.last_read(point))
+        return MissingBlock(height, is_hole, next_served, reported_at, seen_at, denied_at)
 
     def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
@@ -172,10 +177,9 @@ def missing_blocks(
 ) -> list[MissingBlock]:
     """Return the ``absent`` blocks that the node has reported and not lost in a wipe, highest first."""
     reports = memory.ledgers[fact].reports if fact in memory.ledgers else {}
-    # A node that prunes may keep the genesis block, which some chains number 1.
-    oldest = min((height for height, digest in served if height > 1 and digest != EMPTY), default=inf)
+    heights = [height for height, digest in served if digest != EMPTY]
     return [
-        memory.confirmations[fact, node].missing((height, digest), reporters[node], is_hole=oldest < height)
+        memory.confirmations[fact, node].missing((height, digest), reporters[node], heights)
         for height in sorted(absent, reverse=True)
         for digest, reporters in reports.get(height, {}).items()
         if digest != EMPTY and node in reporters and memory.number(fact, node, reporters[node]) is not None

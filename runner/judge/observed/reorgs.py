@@ -387,21 +387,14 @@ class Reorgs:
                 depths.append(Depth(most=former_height))
         return deepest(*depths)
 
-    def are_routine(
-        self, node: str, since: float, after: float, sample_s: float, is_allowed: Callable[[int], bool]
-    ) -> bool:
-        """Return whether each reorg that may be too deep follows ``after``, and resembles allowed ones."""
+    def routine_depth(self, node: str, since: float, until: float) -> Depth | None:
+        """Return the depth of the reorgs that may precede ``until``, if the node has them all the time."""
         self._catch_up()
         own = self._nodes.get(node) or self._empty(node)
-        allowed = sorted(least for least, most in map(own.bounds, own.reorgs) if is_allowed(most))
-        if len(allowed) < ROUTINE_REORGS or own.rewind:
-            return False
-        reorgs = [reorg for reorg in own.reorgs if reorg.noticed_at >= since]
-        for reorg, _ in _with_unions(reorgs, REREAD_SAMPLES * sample_s):
-            least, most = own.bounds(reorg)
-            if not is_allowed(most) and (reorg.happened_after <= after or least > allowed[-ROUTINE_REORGS]):
-                return False
-        return True
+        earlier = [reorg for reorg in own.reorgs if reorg.happened_after <= until]
+        if len(earlier) < ROUTINE_REORGS or own.rewind:
+            return None
+        return deepest(*(Depth(*own.bounds(reorg)) for reorg in earlier if reorg.noticed_at >= since))
 
     def _empty(self, node: str) -> _NodeReorgs:
         if self._placement:

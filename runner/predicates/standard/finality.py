@@ -75,12 +75,12 @@ class RegainsFinality(NeverBack):
         self, view: View, node: str, block: MissingBlock, kills: list[float], may_resume: bool
     ) -> NodeEvidence | None:
         text = f"no longer has its final block at height {block.height}"
-        was_killed = any(block.reported_at < t <= block.denied_at for t in kills)
+        succession = Succession(view, node, self.fact)
+        was_killed = any(succession.served_at(block) < t <= block.denied_at for t in kills)
         if not was_killed and (not may_resume or self._is_lost_in_window(view, node, block)):
             return Observed.MISMATCH, text
-        suspects = Succession(view, node, self.fact).suspects(block)
-        if any(view.since <= t < view.split_at for t in suspects if t not in kills):
-            return Observed.GAP, f"{text}, and may have lost it in a fault that does not excuse that"
+        if any(view.since <= t < view.split_at for t in succession.suspects(block) if t not in kills):
+            return Observed.GAP, f"{text}, and may have lost it at a time when nothing excuses that"
         return None
 
     def _is_lost_in_window(self, view: View, node: str, block: MissingBlock) -> bool:

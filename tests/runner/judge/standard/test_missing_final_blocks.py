@@ -149,5 +149,24 @@ def test_volatile_finality_excuses_only_a_block_that_a_kill_took(seed, steps, ve
     assert result.verdict == verdict
 
 
+@pytest.mark.parametrize("lost_after_s", [5, 8])
+def test_a_kill_does_not_excuse_a_block_that_the_new_process_served(seed, lost_after_s, tmp_path):
+    def lacks(height, last, tip):
+        return last - 5 < height <= last and tip > last + 4 * lost_after_s
+
+    assert no_rollback(seed, lacks, ["n1"], rate=4, preset=tmp_path / "chain.json")[0].verdict == "violated"
+
+
+@pytest.mark.parametrize("excuse", ["preset", "waive"])
+def test_a_later_kill_does_not_excuse_a_hole_far_below_the_last_final_block(seed, excuse, tmp_path):
+    keys = {excuse: {"preset": tmp_path / "chain.json", "waive": RESUMING | {"steps": "other"}}[excuse]}
+    steps = {"killed": ["n2"], "other": "n1", "other_at": 22.1}
+
+    def lacks(height, last, tip):
+        return last - 20 < height <= last and tip > last + 4 * 7
+
+    assert no_rollback(seed, lacks, ["n1"], rate=4, **steps, **keys)[0].verdict != "held"
+
+
 def test_a_waiver_of_the_last_step_does_not_hide_the_final_audit(seed):
     assert no_rollback(seed, hole(0), waive=RESUMING)[0].caveats == ()
