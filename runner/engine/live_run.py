@@ -29,7 +29,7 @@ from runner.engine.healing import heal
 from runner.engine.journal_recorder import JournalRecorder
 from runner.engine.kept_network import keep_running
 from runner.engine.lease import LeaseRenewal
-from runner.engine.observe.final_audit import run_audit
+from runner.engine.observe.final_audit import run_audit, trace_last_reorgs
 from runner.engine.observe.final_coverage import confirm_coverage
 from runner.engine.observe.log_archive import LogArchive
 from runner.engine.observe.logs import LogFollower
@@ -745,6 +745,9 @@ class LiveRun:
                 event["genesis"] = self._genesis.at()
             emit(self.write, HealEvent, **event)
             unhealed = heal(self) if self.is_up else []  # the function from ``healing``, not this method
+            is_complete = end_reason in ("plan", "decided") and not (self.is_abandoned or self.agent_lost)
+            if is_complete and self.observation.traces_reorgs:
+                trace_last_reorgs(self)
         finally:
             self._observed_until = self.clock.now()
         confirm_coverage(self, self.logs, self._observed_until)

@@ -120,6 +120,6 @@ class PolledChains:
         entries = (e["nodes"].get(node, {}) for e in self.events if e["event"] == "sample" and e["t"] > after)
         return [point for entry in entries for point in entry.get(part, {}).get(self._fact, ())]
 
-    def audit(self) -> dict[str, Any]:
+    def audit(self, **keys: Any) -> dict[str, Any]:
         """Return the nodes of the final audit."""
-        return self.observation.audit(self.names, self.fetch)[self._fact]
+        return self.observation.audit(self.names, self.fetch, **keys)[self._fact]

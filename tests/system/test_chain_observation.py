@@ -53,6 +53,16 @@ def test_the_timeline_begins_when_a_reorg_of_the_first_head_can_be_measured(tria
     }
 
 
+def test_the_heads_are_audited_again_after_the_last_sample(trial, scenario):
+    live = trial(scenario(REORGS, network=mock_node.nodes()), "--json")
+    assert live.end().code == 0
+    (heal,), (end,) = live.events("heal"), live.events("end")
+    last_sample = max(one["t"] for one in live.events("sample") if one["t"] <= end["over"])
+    audit = live.events("audit")[-1]
+    assert heal["t"] < last_sample < audit["t"] <= end["over"]
+    assert all(node["points"] for node in audit["nodes"].values())
+
+
 def test_wiped_devnet_node_restores_its_chain_and_the_final_audit_runs_even_with_the_brief_option(
     trial, scenario
 ):

@@ -30,16 +30,20 @@ Fetch = Callable[[list[dict[str, Any]], float], Mapping[str, Mapping[str, Any]] 
 
 
 def audit(
-    records: Mapping[str, NodeRecord], requests: Mapping[str, Mapping[str, Any]], fetch: Fetch
+    records: Mapping[str, NodeRecord],
+    requests: Mapping[str, Mapping[str, Any]],
+    fetch: Fetch,
+    *,
+    only_reorgs: bool = False,
 ) -> dict[str, dict[str, NodeAudit]]:
     """Re-read blocks from the nodes at the end of the run, and return fact → node → result.
 
-    ``requests`` has each query's request by its key.
+    ``requests`` has each query's request by its key. ``only_reorgs`` audits only the traceable chains.
     """
     by_fact: dict[str, dict[str, NodeChain]] = {}
     for node, record in records.items():
         for fact, chain in record.chains.items():
-            if chain.lookup is not None:
+            if chain.lookup is not None and (chain.is_traceable or not only_reorgs):
                 by_fact.setdefault(fact, {})[node] = chain
     # Nodes of one layer have comparable heights, so they are all audited at the same heights.
     audits: dict[str, _NodeAudit] = {}

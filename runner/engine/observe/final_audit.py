@@ -7,6 +7,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from typing import Any, Protocol
 
 from runner.engine.activities import Activities
+from runner.engine.agent_events import AgentEvents
 from runner.engine.interfaces import EventLoop
 from runner.engine.observe.polling import Observation
 from runner.engine.scheduler import Scheduler
@@ -18,17 +19,36 @@ from runner.records.events.writing import emit
 BUDGET = 3
 """The time limit, in request timeouts."""
 POLL_S = 0.05
+SAMPLE_WAIT_S = 1.0
+MAX_TRACES = 3
 
 
 class AuditContext(EventLoop, Protocol):
     """The parts of a run that the final audit uses."""
 
     activities: Activities
+    agent_events: AgentEvents
     observation: Observation
     scheduler: Scheduler
 
 
-def run_audit(live: AuditContext) -> None:
+def trace_last_reorgs(live: AuditContext) -> None:
+    """Measure the reorgs that the samples after the final audit reveal.
+
+    This must be the run's last observation, so it starts just after a sample, and repeats if another arrives.
+    """
+    events = live.agent_events
+    sampled_at, until = events.sample_taken_at, live.clock.now() + SAMPLE_WAIT_S
+    while events.sample_taken_at == sampled_at and live.clock.now() < until:
+        live.process_events()
+    for _ in range(MAX_TRACES):
+        sampled_at = events.sample_taken_at
+        run_audit(live, only_reorgs=True)
+        if events.sample_taken_at == sampled_at:
+            return
+
+
+def run_audit(live: AuditContext, *, only_reorgs: bool = False) -> None:
     """Re-read blocks from the running nodes, and write an ``audit`` event for each fact queried by height.
 
     The audit is cut short by a signal, a lost agent, or a time limit of ``BUDGET`` request timeouts. Requests
@@ -64,7 +84,7 @@ def run_audit(live: AuditContext) -> None:
     stopped = live.scheduler.model.describe().get("status", {})
     running = [node.name for node in live.driver.nodes if node.name not in stopped]
     try:
-        for fact, nodes in live.observation.audit(running, fetch).items():
+        for fact, nodes in live.observation.audit(running, fetch, only_reorgs=only_reorgs).items():
             emit(live.write, AuditEvent, fact=fact, nodes=nodes)
     finally:
         pool.shutdown(wait=False)

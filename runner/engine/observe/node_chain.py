@@ -142,6 +142,11 @@ class NodeChain:
                 block for block in points if self.last_height is not None and block[0] <= self.last_height
             ]
 
+    @property
+    def is_traceable(self) -> bool:
+        """Whether reorgs are measured here, and the node can be asked for its blocks now."""
+        return self.tracer is not None and self.lookup is not None and self.tip is not None
+
     def awaits_first_blocks(self, t: float) -> bool:
         """Return whether the blocks below the first tip are still being read, to measure reorgs."""
         return bool(self._batches.unread_first_heights) and t < self._first_height_at + FIRST_BLOCKS_S

@@ -263,10 +263,18 @@ class Observation:
         chains = (chain for record in self._sampler.records.values() for chain in record.chains.values())
         return any(chain.awaits_first_blocks(self._last_sample_at) for chain in chains)
 
-    def audit(self, nodes: Iterable[str], fetch: Fetch) -> dict[str, dict[str, NodeAudit]]:
+    @property
+    def traces_reorgs(self) -> bool:
+        """Whether an audit could measure a reorg at any node."""
+        records = self._sampler.records.values()
+        return any(chain.is_traceable for record in records for chain in record.chains.values())
+
+    def audit(
+        self, nodes: Iterable[str], fetch: Fetch, *, only_reorgs: bool = False
+    ) -> dict[str, dict[str, NodeAudit]]:
         """Read blocks again from the running ``nodes``; return fact → the nodes of its ``audit`` event."""
         records = {node: self._sampler.records[node] for node in nodes}
-        return audit(records, self._requests(), fetch)
+        return audit(records, self._requests(), fetch, only_reorgs=only_reorgs)
 
     def queries_of(self, node: str) -> list[tuple[queries.NodeQuery, Mapping[str, Any] | None]]:
         """Return a node's regular queries with their ``fetch`` entries; None for one that sends nothing."""

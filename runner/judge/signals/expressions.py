@@ -18,6 +18,7 @@ from runner.judge.findings.logic import applicable, conjunction, negation
 from runner.judge.findings.share import grouped, parse_share
 from runner.judge.observed.builtin_facts import RESOURCE_FACTS
 from runner.judge.observed.node_states import State
+from runner.judge.observed.reorgs import Depth
 from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.predicates import custom
 from runner.predicates.connections.reported import graph_needs
@@ -328,39 +329,33 @@ def _unchecked_nodes(leaf: Is | Named, view: View) -> dict[str, NodeEvidence]:
 def _open_reorgs(leaf: Is, view: View) -> Iterator[tuple[str, NodeEvidence]]:
     """Yield the nodes that may yet replace their chain, or whose reorg may exceed the bound."""
     for node in view.judged(leaf):
-        settled = after_fault.owing(view, [node]).get(node, view.since) + STARTUP_GRACE_S
         if after_fault.is_in(view, node, [State.CATCHING_UP]):
             yield node, (Observed.PENDING, "is still catching up")
-        elif evidence := _unmeasured_reorg(leaf, view, node, routine_after=settled):
-            yield node, evidence
+        elif _reorg_depth(view, node).least:
+            (outcome, text), _ = examine_fact(view, node, leaf.bound)
+            if outcome is Observed.GAP or (outcome is Observed.PENDING and not _is_routine(leaf, view, node)):
+                yield node, (outcome, text)
 
 
-def has_unmeasured_reorg(that: That, view: View) -> bool:
-    """Return whether a bound on a depth is open at the last sample, which follows the final audit."""
-    depths = (leaf for leaf in leaves(that) if isinstance(leaf, Is) and leaf.bound.fact in DEPTHS)
-    view = replace(view, window_has_closed=False)
-    return any(
-        _unmeasured_reorg(leaf, view, node, routine_after=-inf)
-        for leaf in depths
-        for node in view.judged(leaf)
-    )
+def _is_routine(leaf: Is, view: View, node: str) -> bool:
+    """Return whether only reorgs from well after the last fault are unmeasured, as some always are.
+
+    The run need not wait for those, as the audits at its end measure them.
+    """
+    settled = after_fault.owing(view, [node]).get(node, view.since) + STARTUP_GRACE_S
+    depth = view.of_layer(node).memory.reorgs.routine_depth(node, view.since, settled)
+    return depth is not None and examine_value(view, leaf.bound, depth.most)[0][0] is Observed.MATCH
 
 
-def _unmeasured_reorg(leaf: Is, view: View, node: str, *, routine_after: float) -> NodeEvidence | None:
-    """Return why a reorg leaves a bound open. Some chains have one at any moment, so routine ones pass."""
-    reorgs = view.of_layer(node).memory.reorgs
-    if not reorgs.depth(node, view.since, view.now.t, view.sample_s).least:
-        return None
+def _reorg_depth(view: View, node: str) -> Depth:
+    return view.of_layer(node).memory.reorgs.depth(node, view.since, view.now.t, view.sample_s)
 
-    def is_allowed(depth: int) -> bool:
-        return not varies(view, leaf.bound, 0, depth)
 
-    (outcome, text), _ = examine_fact(view, node, leaf.bound)
-    is_open = outcome is Observed.GAP or (
-        outcome is Observed.PENDING
-        and not reorgs.are_routine(node, view.since, routine_after, view.sample_s, is_allowed)
-    )
-    return (outcome, text) if is_open else None
+def reorgs_measured(that: That, view: View) -> list[bool]:
+    """For each node that had a reorg under a bound on a depth, return whether its range decides the bound."""
+    bounds = (leaf for leaf in leaves(that) if isinstance(leaf, Is) and leaf.bound.fact in DEPTHS)
+    depths = ((leaf.bound, _reorg_depth(view, node)) for leaf in bounds for node in view.judged(leaf))
+    return [not varies(view, bound, depth.least, depth.most) for bound, depth in depths if depth.least]
 
 
 def counts_events(expression: That) -> bool:

@@ -26,7 +26,6 @@ from runner.judge.signals.expressions import (
     conjuncts,
     counts_events,
     evaluate,
-    has_unmeasured_reorg,
     has_where,
     is_clean,
     is_cumulative,
@@ -35,6 +34,7 @@ from runner.judge.signals.expressions import (
     progress_due,
     progress_limits,
     refuting_nodes,
+    reorgs_measured,
     required_nodes,
     unchecked,
 )
@@ -438,18 +438,20 @@ class Window:
         if any(check.reviews_window for check in predicates(track.that)):
             review = evaluate(track.that, view)
             track.withdrawn = review if review.overall and review.answer is Answer.UNKNOWN else None
-        if track.last.early or (self.phase == "during" and had_held):
+        is_provisional = track.last.early or (self.phase == "during" and had_held)
+        # An audit after the last sample can still reveal or measure a reorg.
+        measured = reorgs_measured(track.that, view) if self.phase == "always" else []
+        if is_provisional or (had_held and measured):
             finding = evaluate(track.that, view)
+            has_open_event = not all(measured) or (
+                track.last.early and self.phase != "always" and counts_events(track.that)
+            )
             if finding.answer is not Answer.UNKNOWN and track.sample_results[-1].t == view.now.t:
                 track.sample_results[-1] = SampleResult(view.now.t, finding)
                 self._record_nodes(view.now.t, finding)
-            elif finding.early and had_held:
+            elif is_provisional and finding.early and had_held:
                 track.withdrawn = finding
-            elif track.last.early and (
-                has_unmeasured_reorg(track.that, view)
-                if self.phase == "always"
-                else counts_events(track.that)
-            ):
+            elif has_open_event:
                 is_unmeasured = finding.answer is Answer.UNKNOWN and not finding.neutral  # as a late reorg is
                 track.withdrawn = finding._replace(overall=True) if is_unmeasured else None
 

@@ -55,7 +55,7 @@ def _examine_amount(view: View, node: str, limit: Bound) -> tuple[NodeEvidence, 
     if_reset = amount + hidden_count(view, node, limit.fact)
     if view.memory.decreases.get(limit.fact):  # the counter is known to start from 0
         amount = if_reset
-    elif _varies(view, limit, amount, if_reset):
+    elif varies(view, limit, amount, if_reset):
         text = f"{limit.fact} is {format_amount(amount)}, or {format_amount(if_reset)} if a restart reset it"
         return (Observed.GAP, f"{text}; if none does, drop '{COUNTER_SUFFIX}' from its name"), 0.0
     return examine_value(view, limit, amount)
@@ -116,17 +116,17 @@ def _examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, fl
     value = depth.least if depth else compared_value(view, node, bound)
     if value is None:
         return view.lacks(node, bound.fact), 0.0
-    if depth and _varies(view, bound, depth.least, depth.most):
+    if depth and varies(view, bound, depth.least, depth.most):
         outcome = Observed.PENDING if depth.searching and not view.window_has_closed else Observed.GAP
         return (outcome, f"has a {bound.fact} between {depth.least} and {depth.most}"), 0.0
     may_be_greater = is_computed and bound.fact in ("lag", "fork_depth") and view.top_height[1]
-    if may_be_greater and _varies(view, bound, value, inf):
+    if may_be_greater and varies(view, bound, value, inf):
         text = f"has an unknown {bound.fact}, because another node's height was not observed"
         return (Observed.GAP, text), 0.0
     return examine_value(view, bound, value, is_least=bool(depth and depth.least < depth.most))
 
 
-def _varies(view: View, bound: Bound, least: float, most: float) -> bool:
+def varies(view: View, bound: Bound, least: float, most: float) -> bool:
     """Return whether the values from ``least`` to ``most`` differ in their outcome."""
     number = threshold(bound, view.units)
     values = {least, most, min(max(number.value, least), most) if number else least}

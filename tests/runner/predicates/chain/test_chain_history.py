@@ -257,50 +257,49 @@ def test_a_reorg_between_the_responses_of_one_sample_keeps_its_depth(seed):
     assert rate > 2 or depth > 5 or result(chains, f"reorg_depth <= {depth + gain + 2}") is HELD
 
 
-@pytest.mark.parametrize("that", ["reorg_depth <= 10", "fork_depth <= 10", {"not": "reorg_depth > 10"}])
-@pytest.mark.parametrize(
-    ("reorgs", "verdict"),
-    [
-        ({}, "held"),
-        ({20.2: 1}, "held"),
-        ({20.2: 30}, "unknown"),
-        ({8.2: 1, 11.2: 1, 20.2: 30}, "unknown"),
-        ({8.2: 1, 11.2: 1, 14.2: 1, 20.2: 30}, "unknown"),
-        ({8.2: 4, 12.2: 4, 20.2: 4}, "unknown"),
-        ({4.2: 1, 8.2: 1, 12.2: 4, 20.2: 4}, "unknown"),
-        ({4.2: 4, 8.2: 4, 12.2: 4, 20.2: 4}, "held"),
-    ],
-)
-def test_a_reorg_after_the_final_heal_must_be_measured_unless_it_is_routine(that, reorgs, verdict):
-    def block(node, height, t):
-        branch = max(
-            (at for at, depth in reorgs.items() if at < t and height > 100 + 2 * at - depth), default=0
-        )
-        return f"{branch}-{height}"
-
-    chains = heads(block, lambda node, t: 100 + int(2 * t))
-    events = chains.follow(Journal(World(list(chains.names)), 20.1).events()[:-2], audits=True)
-    last = chains.run(20.5).events[-1]
-    events += [last, {"t": 20.9, "event": "end", "why": "plan"}]
-    (claim,) = judge(scenario(expect("always", that)), events).expectations
-    assert claim.verdict == verdict
-
-
-@pytest.mark.parametrize("seed", range(30))
-def test_routine_reorgs_do_not_excuse_a_deeper_one_at_the_end_of_a_run(seed):
-    rng = Random(seed)
-    last_at = rng.choice([29.2, 29.7, 30.2])
-    reorgs = {at + 0.2: 1 for at in rng.sample(range(4, 27, 4), rng.randrange(7))} | {last_at: 30}
+def ending_with(reorgs, that, *, is_traced):
+    """Judge a run whose last sample, at 20.5 s, follows its heal. ``reorgs`` maps a time to a depth."""
 
     def block(node, height, t):
         branches = (at for at, depth in reorgs.items() if at < t and height > 100 + 2 * at - depth)
         return f"{max(branches, default=0)}-{height}"
 
     chains = heads(block, lambda node, t: 100 + int(2 * t))
-    events = chains.follow(Journal(World(list(chains.names)), 30.1).events()[:-2], audits=rng.random() < 0.5)
-    events += [chains.run(30.5).events[-1], {"t": 30.9, "event": "end", "why": "plan"}]
-    (claim,) = judge(scenario(expect("always", "reorg_depth <= 10")), events).expectations
-    assert claim.verdict != "held"
+    events = chains.follow(Journal(World(list(chains.names)), 20.1).events()[:-2], audits=True)
+    events.append(chains.run(20.5).events[-1])
+    if is_traced:
+        events.append({"t": 20.6, "event": "audit", "fact": "head", "nodes": chains.audit(only_reorgs=True)})
+    events.append({"t": 20.9, "event": "end", "why": "plan"})
+    (claim,) = judge(scenario(expect("always", that)), events).expectations
+    return claim.verdict
+
+
+@pytest.mark.parametrize("that", ["reorg_depth <= 10", "fork_depth <= 10", {"not": "reorg_depth > 10"}])
+@pytest.mark.parametrize(
+    ("reorgs", "untraced", "traced"),
+    [
+        ({}, "held", "held"),
+        ({20.2: 1}, "held", "held"),
+        ({20.2: 4}, "unknown", "held"),
+        ({20.2: 30}, "unknown", "violated"),
+        ({8.2: 1, 11.2: 1, 20.2: 30}, "unknown", "violated"),
+        ({4.2: 4, 8.2: 4, 12.2: 4, 20.2: 4}, "unknown", "held"),
+        ({4.2: 4, 8.2: 4, 12.2: 4, 20.2: 30}, "unknown", "violated"),
+    ],
+)
+def test_a_reorg_after_the_final_heal_must_be_measured(that, reorgs, untraced, traced):
+    assert ending_with(reorgs, that, is_traced=False) == untraced
+    assert ending_with(reorgs, that, is_traced=True) == traced
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_routine_reorgs_do_not_excuse_a_deep_one_at_the_end_of_a_run(seed):
+    rng = Random(seed)
+    usual, last_at = rng.choice([1, 2, 3, 5]), rng.choice([19.2, 19.7, 20.2])
+    routine = {at + 0.2: usual for at in rng.sample(range(3, 16, 4), rng.randrange(5))}
+    assert ending_with(routine | {last_at: 30}, "reorg_depth <= 10", is_traced=False) != "held"
+    assert ending_with(routine | {last_at: 30}, "reorg_depth <= 10", is_traced=True) == "violated"
+    assert ending_with(routine | {last_at: usual}, "reorg_depth <= 10", is_traced=True) == "held"
 
 
 def test_replaying_the_same_chain_from_below_the_first_observed_height_is_not_a_reorg():
