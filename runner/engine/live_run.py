@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import queue
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import asdict, replace
 from math import inf
 from pathlib import Path
@@ -746,8 +747,9 @@ class LiveRun:
             emit(self.write, HealEvent, **event)
             unhealed = heal(self) if self.is_up else []  # the function from ``healing``, not this method
             is_complete = end_reason in ("plan", "decided") and not (self.is_abandoned or self.agent_lost)
-            if is_complete and self.observation.traces_reorgs:
-                trace_last_reorgs(self)
+            if is_complete and self.driver.link.reachable and self.observation.traces_reorgs:
+                with suppress(LinkError):
+                    trace_last_reorgs(self)
         finally:
             self._observed_until = self.clock.now()
         confirm_coverage(self, self.logs, self._observed_until)
