@@ -165,7 +165,7 @@ def test_a_later_kill_does_not_excuse_a_hole_far_below_the_last_final_block(seed
     def lacks(height, last, tip):
         return last - 20 < height <= last and tip > last + 4 * 7
 
-    assert no_rollback(seed, lacks, ["n1"], rate=4, **steps, **keys)[0].verdict != "held"
+    assert no_rollback(seed, lacks, ["n1"], rate=4, **steps, **keys)[0].verdict == "unknown"
 
 
 def test_a_waiver_of_the_last_step_does_not_hide_the_final_audit(seed):

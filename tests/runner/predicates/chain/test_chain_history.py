@@ -257,14 +257,14 @@ def test_a_reorg_between_the_responses_of_one_sample_keeps_its_depth(seed):
     assert rate > 2 or depth > 5 or result(chains, f"reorg_depth <= {depth + gain + 2}") is HELD
 
 
-def ending_with(reorgs, that, *, is_traced):
+def ending_with(reorgs, that, *, is_traced, **polling):
     """Judge a run whose last sample, at 20.5 s, follows its heal. ``reorgs`` maps a time to a depth."""
 
     def block(node, height, t):
         branches = (at for at, depth in reorgs.items() if at < t and height > 100 + 2 * at - depth)
         return f"{max(branches, default=0)}-{height}"
 
-    chains = heads(block, lambda node, t: 100 + int(2 * t))
+    chains = heads(block, lambda node, t: 100 + int(2 * t), **polling)
     events = chains.follow(Journal(World(list(chains.names)), 20.1).events()[:-2], audits=True)
     events.append(chains.run(20.5).events[-1])
     if is_traced:
@@ -290,6 +290,11 @@ def ending_with(reorgs, that, *, is_traced):
 def test_a_reorg_after_the_final_heal_must_be_measured(that, reorgs, untraced, traced):
     assert ending_with(reorgs, that, is_traced=False) == untraced
     assert ending_with(reorgs, that, is_traced=True) == traced
+
+
+@pytest.mark.parametrize(("depth", "verdict"), [(0, "held"), (4, "held"), (30, "violated")])
+def test_the_last_audit_measures_a_reorg_that_the_last_sample_shows_only_as_a_higher_head(depth, verdict):
+    assert ending_with({20.2: depth}, "reorg_depth <= 10", is_traced=True, lookup_every_s=1) == verdict
 
 
 @pytest.mark.parametrize("seed", range(30))
