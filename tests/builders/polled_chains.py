@@ -26,7 +26,8 @@ class PolledChains:
 
     ``final`` gives a node's ``finalized`` block at a time; ``tip`` is then its ``head``. The queries by
     height are only sent at multiples of ``lookup_every_s``. ``offset_s`` gets a request's path, and says how
-    long after the sample's time the node builds its response.
+    long after the sample's time the node builds its response. ``lacks`` hides a block only from the queries
+    by height.
     """
 
     def __init__(
@@ -38,6 +39,7 @@ class PolledChains:
         by_height: bool = True,
         lookup_every_s: float = EVERY_S,
         offset_s: Callable[[str], float] = lambda path: 0.0,
+        lacks: Callable[[str, int, float], bool] = lambda node, height, t: False,
         final: Callable[[str, float], tuple[int, str] | None] | None = None,
         **keys: Any,
     ) -> None:
@@ -54,7 +56,7 @@ class PolledChains:
         self.nodes = describe_nodes(self.network)
         self.names = tuple(node.name for node in self.nodes)
         self._block, self._tip, self._final, self._fact, self._heights = block, tip, final, fact, {}
-        self._lookup_every_s, self._offset_s = lookup_every_s, offset_s
+        self._lookup_every_s, self._offset_s, self._lacks = lookup_every_s, offset_s, lacks
         self.t, self.events = 0.0, []
         self.observation = Observation(self.scenario, self.names)
         self.observation.begin(self, swept=False)
@@ -83,7 +85,8 @@ class PolledChains:
         if tip is None:
             return {"status": 0, "why": "refused"}
         height = tip if path == "/tip" else int(path.rpartition("/")[2])
-        digest = self._block(node, height, t) if height <= tip else None
+        is_served = path == "/tip" or (height <= tip and not self._lacks(node, height, t))
+        digest = self._block(node, height, t) if is_served else None
         if not isinstance(digest, str):
             return {"status": digest or 404}
         final = {"final": self._final(node, t)} if self._final else {}
@@ -120,6 +123,11 @@ class PolledChains:
         entries = (e["nodes"].get(node, {}) for e in self.events if e["event"] == "sample" and e["t"] > after)
         return [point for entry in entries for point in entry.get(part, {}).get(self._fact, ())]
 
-    def audit(self, **keys: Any) -> dict[str, Any]:
-        """Return the nodes of the final audit."""
-        return self.observation.audit(self.names, self.fetch, **keys)[self._fact]
+    def audit(self, round_s: float = 0.0, **keys: Any) -> dict[str, Any]:
+        """Return the nodes of the final audit, in which each round of requests takes ``round_s``."""
+
+        def fetch(gets: list[dict[str, Any]], timeout_s: float) -> dict[str, Any]:
+            self.t += round_s
+            return self.fetch(gets)
+
+        return self.observation.audit(self.names, fetch, **keys)[self._fact]

@@ -16,6 +16,7 @@ from runner.engine.observe.node_chain import NodeChain, by_layer
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import at_height
+from runner.engine.observe.served_blocks import ServedBlocks
 from runner.judge.observed.snapshot import EMPTY
 from runner.records.events.observations import NodeAudit
 
@@ -115,17 +116,23 @@ class _NodeAudit:
         self._query = chain.lookup.definition
         self._slots = chain.slots.fresh_copy()
         self._tracer = deepcopy(chain.tracer)  # samples go on using the original
+        self._served = chain.served or ServedBlocks()
         self._tip = -1 if chain.last_height is None else chain.last_height
         # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
         common_tip, other_shared_heights = shared[:1], shared[1:]
         pre_fault_heights = chain.anchors.heights() + (chain.final.anchors.heights() if chain.final else [])
-        heights = dict.fromkeys([*common_tip, *reversed(pre_fault_heights), *other_shared_heights])
+        heights = dict.fromkeys(
+            [*common_tip, *reversed(pre_fault_heights), *other_shared_heights, *self._served.suspects()]
+        )
         if self._tracer and self._tip >= 0:
             heights[self._tip] = None
         self._heights = [height for height in heights if height <= self._tip]
         self._queue = list(self._heights)
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
+        self._stale: set[int] = set()
+        """Heights read before a lower block was found replaced, and so perhaps before its reorg."""
+        self._replaced: set[int] = set()
         self._absences: Counter[int] = Counter()
         self._failures = 0
         self._nothing_to_read_reason = ""
@@ -147,7 +154,7 @@ class _NodeAudit:
         height = self._tracer.next_height(self._tip) if self._tracer else None
         if height is not None and height not in self._heights:
             self._heights.append(height)
-        return height
+        return self._stale.pop() if height is None and self._stale else height
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
         """Return this node's request for the block at ``height``."""
@@ -171,14 +178,24 @@ class _NodeAudit:
             if (is_denied or result == "failed") and height not in self._reasons:
                 self._queue.append(height)  # one retry
             self._reasons[height] = query.why or "no such block"
+            owed = self._served.owed
+            if is_denied and 0 <= owed < height and owed not in self._heights:
+                self._heights.append(owed)
+                self._queue.append(owed)
         # This response may complete the proof that an earlier height is an empty slot.
         if (empty_height := self._slots.add_result(height, result)) is not None:
             self._add_block(empty_height, EMPTY)
 
     def _add_block(self, height: int, digest: str) -> None:
         self._hashes[height] = digest
+        self._stale.discard(height)
         if self._tracer:
+            self._tracer.replaced.clear()
             self._tracer.check([(height, digest)], sent=self._tracer.now)
+            if self._tracer.replaced:
+                self._replaced.add(height)
+                self._stale |= {one for one in self._hashes.keys() - self._replaced if one > height}
+                self._hashes = {one: read for one, read in self._hashes.items() if one not in self._stale}
 
     def _parse_response(self, height: int, response: Mapping[str, Any]) -> QueryState:
         """Return a new query state that has seen only this response to the request for ``height``."""
@@ -213,6 +230,10 @@ class _NodeAudit:
             "why": next(reasons, self._nothing_to_read_reason),
         }
         missing = (height for height in sorted(self._heights) if self._hashes.get(height, EMPTY) == EMPTY)
-        if absent := [height for height in missing if self._absences[height] >= DENIALS]:
+        owed = max([self._served.owed, *self._hashes])
+        if absent := [height for height in missing if self._absences[height] >= DENIALS and height <= owed]:
             result["absent"] = absent
+        missed_at = self._served.missed_at
+        if missed := [[height, missed_at[height]] for height in absent if height in missed_at]:
+            result["missed"] = missed
         return result

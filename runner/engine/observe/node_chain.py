@@ -13,6 +13,7 @@ from runner.engine.observe.final_heights import FinalHeights
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.reorg_tracer import ReorgTracer
+from runner.engine.observe.served_blocks import IDLE_S, ServedBlocks
 from runner.judge.observed.snapshot import EMPTY, Point
 
 FIRST_BLOCKS_S = 5.0
@@ -46,6 +47,7 @@ class NodeChain:
         self._keeps_anchors = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
         self.final: FinalHeights | None = None
+        self.served = ServedBlocks() if self.lookup and fact != "head" else None
         # Without a lookup, an anchor cannot be requested. The tracer then follows the lists of recent blocks.
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self.tracer = ReorgTracer() if needs_tracer else None
@@ -70,11 +72,15 @@ class NodeChain:
         """Save the last known block before a fault that starts at ``t``, to read it again later."""
         if self._keeps_anchors and self._latest_block is not None:
             self.anchors.add(name, (self._latest_block[0], self._latest_block[1]), t)
+        if self.served:
+            self.served.fault_began()
 
     def restarted(self, t: float) -> None:
         """Discard the previous process's state, and schedule a re-read of the pre-fault blocks."""
         self.anchors.restarted(t)
         self._batches.restarted()
+        if self.served:
+            self.served.restarted()
         self.slots = EmptySlots()
         self.tip = self.last_height = None
 
@@ -194,6 +200,18 @@ class NodeChain:
         tip = -1 if self.tip is None else self.tip
         return [point for height in sorted(heights) if height <= tip for point in self.anchors.deny(height)]
 
+    def note_served(self, t: float) -> None:
+        """Record which of its final blocks the node served or lacked in the sample at ``t``."""
+        if self.served:
+            tip = -1 if self.tip is None else self.tip
+            is_served = {
+                height: result == "found"
+                for query in self._lookups
+                if (height := query.requested_height) is not None and height <= tip
+                if (result := query.result(self.fact)) != "failed"
+            }
+            self.served.update(t, self.tip, is_served)
+
     def reread_height(self, t: float) -> int | None:
         """Choose the height of an old block to read again, to check that the node has not replaced it.
 
@@ -218,13 +236,14 @@ class NodeChain:
         heights = self._batches.next_heights(len(self._batch_lookups)) if self._batch_lookups else ()
         return list(zip(self._batch_lookups, heights, strict=False))
 
-    def idle_height(self) -> int | None:
+    def idle_height(self, t: float) -> int | None:
         """Return the height to request when there is nothing else to read, or None to send no request.
 
         That is the tip's height if the node has no query for its tip block, because a replacement of that
-        block would otherwise go unnoticed.
+        block would otherwise go unnoticed. A final tip is read now and then, so that its loss has a date.
         """
-        return None if self.has_tip_query else self.tip
+        is_due = self.served is not None and t >= self.served.read_at + IDLE_S
+        return self.tip if is_due or not self.has_tip_query else None
 
 
 def share_head_lookup(chains: Mapping[str, NodeChain]) -> None:

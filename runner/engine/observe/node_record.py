@@ -284,6 +284,7 @@ class NodeRecord:
         """Return the earlier blocks that the sample at ``t`` found unchanged, and those that it missed."""
         confirmed, denied = {}, {}
         for fact, chain in self.chains.items():
+            chain.note_served(t)
             if chain.awaits_reread(t):
                 if points := chain.confirmed(t):
                     confirmed[fact] = [[*point] for point in points]

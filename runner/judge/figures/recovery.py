@@ -159,7 +159,14 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     """Break a window's result down by node."""
     nodes = sorted(window.nodes.items())
     if window.phase != "after":
-        return {node: _invariant_verdict(results, result) for node, results in nodes}
+        reviews = (track.withdrawn for track in window.tracks() if track.withdrawn)
+        withdrawn = {
+            node: NodeVerdict("unknown", reason)
+            for review in reviews
+            for node, (answer, reason) in review.nodes.items()
+            if answer is result.answer is Answer.UNKNOWN
+        }
+        return {node: _invariant_verdict(results, result, withdrawn.get(node)) for node, results in nodes}
     allows_gaps = bool(result.start and window.expectation.missing)
     recoveries: dict[object, Recovery] = {}  # many nodes have the same results
     verdicts = {}
@@ -170,7 +177,9 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     return verdicts
 
 
-def _invariant_verdict(results: NodeResults, result: Resolution) -> NodeVerdict:
+def _invariant_verdict(
+    results: NodeResults, result: Resolution, withdrawn: NodeVerdict | None
+) -> NodeVerdict:
     if Answer.VIOLATED in results.first:
         return NodeVerdict("violated", results.first[Answer.VIOLATED])
     if _kept_failing(results, result):
@@ -180,7 +189,7 @@ def _invariant_verdict(results: NodeResults, result: Resolution) -> NodeVerdict:
         result.answer is Answer.UNKNOWN or Answer.HELD not in results.last
     ):
         return NodeVerdict("unknown", results.last[Answer.UNKNOWN])
-    return NodeVerdict("held", results.last[Answer.HELD])
+    return withdrawn or NodeVerdict("held", results.last[Answer.HELD])
 
 
 def _kept_failing(results: NodeResults, result: Resolution) -> bool:

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from math import inf
 from typing import NamedTuple, Protocol
 
-from runner.judge.observed.block_ledger import Ledger
+from runner.judge.observed.block_ledger import Ledger, point_of
 from runner.judge.observed.snapshot import EMPTY, Point
+from runner.records.events.observations import NodeAudit
 
 TURN_SAMPLES = 10
 """Samples within which all of a node's anchors are read."""
@@ -56,6 +57,8 @@ class MissingBlock(NamedTuple):
     """When the node was last known to have it."""
     denied_at: float
     """Since when the node is known to lack it; inf if only the end of the run shows that."""
+    missed_at: float
+    """When a poll first found it missing for good. The node may only have been slow to serve it then."""
 
 
 class Confirmations:
@@ -85,7 +88,9 @@ class Confirmations:
         """Return when a block was last found unchanged; -inf if never."""
         return self._reread_times.get(point, -inf)
 
-    def missing(self, point: Point, reported_at: float, served: Sequence[int]) -> MissingBlock:
+    def missing(
+        self, point: Point, reported_at: float, missed_at: float, served: Sequence[int]
+    ) -> MissingBlock:
         """Date the loss of a block that the node lacks at the end of the run, when it has ``served``."""
         height = point[0]
         # A node that prunes may keep the genesis block, which some chains number 1.
@@ -93,7 +98,7 @@ class Confirmations:
         next_served = min((one for one in served if one > height), default=inf)
         denied_at = self._denials[point].t if point in self._denials else inf
         seen_at = max(reported_at, self.last_read(point))
-        return MissingBlock(height, is_hole, next_served, reported_at, seen_at, denied_at)
+        return MissingBlock(height, is_hole, next_served, reported_at, seen_at, denied_at, missed_at)
 
     def deny(self, t: float, block: Point, memory: _History, fact: str, node: str) -> None:
         """Record that the node lacks a block. Once it is known to prune, that is expected."""
@@ -172,15 +177,16 @@ def replayed_fact(memory: _History, node: str, block: Point, t: float) -> str | 
     return None
 
 
-def missing_blocks(
-    memory: _History, fact: str, node: str, absent: Iterable[int], served: Iterable[Point]
-) -> list[MissingBlock]:
-    """Return the ``absent`` blocks that the node has reported and not lost in a wipe, highest first."""
+def missing_blocks(memory: _History, fact: str, node: str, audit: NodeAudit) -> list[MissingBlock]:
+    """Return the absent blocks that the node has reported and not lost in a wipe, highest first."""
     reports = memory.ledgers[fact].reports if fact in memory.ledgers else {}
-    heights = [height for height, digest in served if digest != EMPTY]
+    served = [height for height, digest in map(point_of, audit["points"]) if digest != EMPTY]
+    missed_at = {int(height): t for height, t in audit.get("missed", ())}
     return [
-        memory.confirmations[fact, node].missing((height, digest), reporters[node], heights)
-        for height in sorted(absent, reverse=True)
+        memory.confirmations[fact, node].missing(
+            (height, digest), reporters[node], missed_at.get(height, inf), served
+        )
+        for height in sorted(audit.get("absent", ()), reverse=True)
         for digest, reporters in reports.get(height, {}).items()
         if digest != EMPTY and node in reporters and memory.number(fact, node, reporters[node]) is not None
     ]

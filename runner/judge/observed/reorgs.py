@@ -7,7 +7,7 @@ as one.
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -142,6 +142,9 @@ class _NodeReorgs:
                 self.unverified_advances.append((t, self.tip))
             self.tip = tip_height
             self._top = max(self._top, self.tip)
+            overtaken_from = bisect_right(self.reorgs, t, key=attrgetter("noticed_at"))
+            for reorg in self.reorgs[overtaken_from:]:  # an audit was recorded before this earlier sample
+                reorg.max_old_tip = max(reorg.max_old_tip, self.tip)
             self._tip_seen_at = t
 
     def _record_fall(self, t: float, new_height: int) -> None:

@@ -15,7 +15,6 @@ from math import inf
 from runner.judge.decision.targets import Roster
 from runner.judge.observed import graph_algorithms
 from runner.judge.observed.block_interval import INTERVALS, Interval, IntervalEstimator
-from runner.judge.observed.block_ledger import point_of
 from runner.judge.observed.confirmations import missing_blocks
 from runner.judge.observed.fact_history import FactHistory
 from runner.judge.observed.layer_history import LayerHistory
@@ -268,8 +267,7 @@ class History(Timeline):
         for node, audit in nodes.items():
             if fact != "head":  # a head block that is read again has been recorded as kept or replaced
                 self.memory.confirm(float(event["t"]), node, {fact: audit["points"]})
-            served = map(point_of, audit["points"])
-            if missing := missing_blocks(self.memory, fact, node, audit.get("absent", ()), served):
+            if missing := missing_blocks(self.memory, fact, node, audit):
                 self.memory.missing_blocks[fact, node] = missing
             if not audit["points"] and audit.get("why"):
                 self.memory.audit_failures[fact, node] = str(audit["why"])

@@ -81,6 +81,10 @@ class RegainsFinality(NeverBack):
             return Observed.MISMATCH, text
         if any(view.since <= t < view.split_at for t in succession.suspects(block) if t not in kills):
             return Observed.GAP, f"{text}, and may have lost it at a time when nothing excuses that"
+        if block.missed_at < block.denied_at and self._hole(
+            view, node, block._replace(denied_at=block.missed_at), kills, may_resume
+        ):
+            return Observed.GAP, f"{text}, and already lacked it before anything excused that"
         return None
 
     def _is_lost_in_window(self, view: View, node: str, block: MissingBlock) -> bool:

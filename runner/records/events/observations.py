@@ -74,6 +74,7 @@ class NodeAudit(TypedDict):
     asked: int
     why: str
     absent: NotRequired[Sequence[int]]
+    missed: NotRequired[Sequence[Sequence[float]]]
 
 
 class AuditEvent(Stamped):

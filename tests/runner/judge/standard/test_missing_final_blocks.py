@@ -19,23 +19,34 @@ RESUMING = {"check": "never_back", "steps": "crash", "reason": "a node may resum
 
 
 def no_rollback(
-    seed, lacks, nodes=ALL, *, rate=0, killed=ALL, ends="kill", other="n3", other_at=None, preset=None, **keys
+    seed,
+    lacks,
+    nodes=ALL,
+    *,
+    rate=0,
+    first=None,
+    lost_at=BACK,
+    killed=ALL,
+    ends="kill",
+    other="n3",
+    other_at=None,
+    preset=None,
+    **keys,
 ):
-    """``lacks`` gets a height, the last one before the step ``crash``, and the present one.
+    """From ``lost_at`` on, ``lacks`` gets a height, the last one before the step ``crash``, and the tip.
 
     That step ``ends`` the nodes by a "kill", a "wipe" or a "stop". At ``other_at``, the step ``other`` kills
     one node without harm. ``preset`` is the path for a preset that declares ``volatile_finality``.
     """
     rng = Random(seed)
-    rate, first = rate or rng.choice([1, 4, 30]), rng.choice([0, 100])
+    rate, first = rate or rng.choice([1, 4, 30]), first or rng.choice([0, 100])
 
     def tip(node, t):
         is_other = other_at and node == other and other_at < t < other_at + 2
         return None if (node in killed and KILLED < t < BACK) or is_other else first + int(rate * t)
 
-    def block(node, height, t):
-        is_missing = node in nodes and t > BACK and lacks(height, tip(node, 12), tip(node, t))
-        return None if is_missing else f"main{height}"
+    def is_missing(node, height, t):
+        return node in nodes and t > lost_at and lacks(height, tip(node, 12), tip(node, t))
 
     journal = Journal(World(list(ALL)), END).kill(KILLED, BACK, list(killed), wipe=ends == "wipe")
     for node in killed if ends == "stop" else ():
@@ -45,7 +56,7 @@ def no_rollback(
     if other_at:
         journal.kill(other_at, other_at + 2, [other], "other")
         timeline.insert(other_at > KILLED, {"for": "2s", "kill": other, "name": "other"})
-    run, *events = PolledChains(block, tip).follow(journal.events(), audits=True)
+    run, *events = PolledChains(tip=tip, lacks=is_missing).follow(journal.events(), audits=True)
     query = {"ports": {"a": 1}, "facts": {"finalized": ["height", "hash"]}}
     observe = [query | {"http": path} for path in ("/", "/$height")]
     if preset:
@@ -157,15 +168,72 @@ def test_a_kill_does_not_excuse_a_block_that_the_new_process_served(seed, lost_a
     assert no_rollback(seed, lacks, ["n1"], rate=4, preset=tmp_path / "chain.json")[0].verdict == "violated"
 
 
-@pytest.mark.parametrize("excuse", ["preset", "waive"])
-def test_a_later_kill_does_not_excuse_a_hole_far_below_the_last_final_block(seed, excuse, tmp_path):
-    keys = {excuse: {"preset": tmp_path / "chain.json", "waive": RESUMING | {"steps": "other"}}[excuse]}
-    steps = {"killed": ["n2"], "other": "n1", "other_at": 22.1}
+@pytest.fixture(params=["preset", "waive"])
+def excused_kill(request, tmp_path):
+    excuses = {"preset": tmp_path / "chain.json", "waive": RESUMING | {"steps": "other"}}
+    return {"killed": ["n2"], "other": "n1", "other_at": 22.1, request.param: excuses[request.param]}
+
+
+def test_a_later_kill_does_not_excuse_a_hole_far_below_the_last_final_block(seed, excused_kill):
+    assert no_rollback(seed, hole(20), ["n1"], rate=4, lost_at=19.2, **excused_kill)[0].verdict == "unknown"
+
+
+@pytest.mark.parametrize("rate", [0.1, 0.3, 1, 4, 30])
+def test_a_kill_excuses_only_blocks_that_the_node_served_until_then(seed, rate, excused_kill):
+    rng = Random(seed)
+    lost_at = rng.uniform(16, 19)
+    lowest, highest = int(rate * rng.uniform(lost_at - 3, lost_at)), int(rate * 22.1)
+
+    def verdict(lost_at):
+        def lacks(height, last, tip):
+            return lowest <= height - last + int(rate * 12) <= highest
+
+        return no_rollback(seed, lacks, ["n1"], rate=rate, first=100, lost_at=lost_at, **excused_kill)[
+            0
+        ].verdict
+
+    assert verdict(lost_at) == "unknown"
+    assert verdict(22.1) == "held"
+
+
+@pytest.mark.parametrize("rate", [1, 4, 30])
+def test_a_hole_that_a_poll_met_is_audited(seed, rate):
+    start = Random(seed).uniform(4, 14)
 
     def lacks(height, last, tip):
-        return last - 20 < height <= last and tip > last + 4 * 7
+        return start * rate < height - last <= (start + 2) * rate
 
-    assert no_rollback(seed, lacks, ["n1"], rate=4, **steps, **keys)[0].verdict == "unknown"
+    assert outcome(seed, lacks, ["n1"], rate=rate) == ({"n1"}, False)
+
+
+@pytest.mark.parametrize("rate", [1, 4, 30])
+@pytest.mark.parametrize("other", ["n1", "n3"])
+def test_a_node_may_name_a_final_block_some_seconds_before_it_serves_it(seed, rate, other):
+    lag_s = Random(seed).randint(1, 4)
+
+    def lags(height, last, tip):
+        return height > tip - rate * lag_s
+
+    steps = {"killed": ["n2"], "other": other, "other_at": 18.1}
+    assert outcome(seed, lags, ["n1"], rate=rate, lost_at=0, **steps) == (set(), False)
+
+
+@pytest.mark.parametrize("rate", [1, 4, 30])
+@pytest.mark.parametrize(("lost_at", "lowest_at"), [(24, 24), (29.9, 27)])
+def test_a_lag_does_not_excuse_a_recent_block_that_is_overdue_or_was_served(seed, rate, lost_at, lowest_at):
+    def lacks(height, last, tip):
+        return height - last >= rate * (lowest_at - 12)
+
+    assert outcome(seed, lacks, ["n1"], rate=rate, lost_at=lost_at) == ({"n1"}, False)
+
+
+@pytest.mark.parametrize("rate", [1, 4, 30])
+def test_a_killed_node_may_resume_from_a_snapshot_without_its_block(seed, rate, tmp_path):
+    def lacks(height, last, tip):
+        return last - rate < height <= last + int(rate * 2.5)
+
+    steps = {"killed": ["n1"], "preset": tmp_path / "chain.json"}
+    assert outcome(seed, lacks, ["n1"], rate=rate, **steps) == (set(), False)
 
 
 def test_a_waiver_of_the_last_step_does_not_hide_the_final_audit(seed):

@@ -257,7 +257,7 @@ def test_a_reorg_between_the_responses_of_one_sample_keeps_its_depth(seed):
     assert rate > 2 or depth > 5 or result(chains, f"reorg_depth <= {depth + gain + 2}") is HELD
 
 
-def ending_with(reorgs, that, *, is_traced, **polling):
+def claim_ending_with(reorgs, that, *, is_traced, **polling):
     """Judge a run whose last sample, at 20.5 s, follows its heal. ``reorgs`` maps a time to a depth."""
 
     def block(node, height, t):
@@ -271,7 +271,11 @@ def ending_with(reorgs, that, *, is_traced, **polling):
         events.append({"t": 20.6, "event": "audit", "fact": "head", "nodes": chains.audit(only_reorgs=True)})
     events.append({"t": 20.9, "event": "end", "why": "plan"})
     (claim,) = judge(scenario(expect("always", that)), events).expectations
-    return claim.verdict
+    return claim
+
+
+def ending_with(*args, **options):
+    return claim_ending_with(*args, **options).verdict
 
 
 @pytest.mark.parametrize("that", ["reorg_depth <= 10", "fork_depth <= 10", {"not": "reorg_depth > 10"}])
@@ -295,6 +299,35 @@ def test_a_reorg_after_the_final_heal_must_be_measured(that, reorgs, untraced, t
 @pytest.mark.parametrize(("depth", "verdict"), [(0, "held"), (4, "held"), (30, "violated")])
 def test_the_last_audit_measures_a_reorg_that_the_last_sample_shows_only_as_a_higher_head(depth, verdict):
     assert ending_with({20.2: depth}, "reorg_depth <= 10", is_traced=True, lookup_every_s=1) == verdict
+
+
+@pytest.mark.parametrize("depth", [2, 7, 16, 30, 39])
+@pytest.mark.parametrize("rounds_before", range(8))
+def test_a_reorg_during_the_last_audit_is_unseen_or_keeps_its_depth(depth, rounds_before):
+    chains = heads(replacing(142 - depth, at=20.505 + 0.01 * rounds_before), lambda node, t: 100 + int(2 * t))
+    chains.run(20.5)
+    nodes = chains.audit(round_s=0.01, only_reorgs=True)
+    chains.write("audit", fact="head", nodes=nodes)
+    chains.write("sample", nodes={})
+    is_seen = any(digest.startswith("new") for _, digest in nodes["n1"]["points"])
+    assert result(chains, f"reorg_depth == {depth if is_seen else 0}") is HELD
+    assert is_seen or rounds_before
+
+
+@pytest.mark.parametrize("depth", [2, 6, 12])
+def test_a_sample_that_an_audit_overtook_counts_towards_its_reorg(depth):
+    chains = heads(replacing(142 - depth, at=20.55), lambda node, t: 100 + int(2 * t)).run(20)
+    chains.t = 20.6
+    chains.write("audit", fact="head", nodes=chains.audit())
+    chains.t = 20
+    assert result(chains.run(25), f"reorg_depth == {depth}") is HELD
+
+
+def test_a_node_is_undecided_if_the_last_audit_finds_a_reorg_that_it_cannot_measure():
+    polling = {"lookup_every_s": 1, "lacks": lambda node, height, t: t > 20.2 and height < 139}
+    claim = claim_ending_with({20.2: 30}, "reorg_depth <= 10", is_traced=True, **polling)
+    assert claim.verdict == "unknown"
+    assert {node.verdict for node in claim.nodes.values()} == {"unknown"}
 
 
 @pytest.mark.parametrize("seed", range(30))

@@ -1,0 +1,69 @@
+"""Whether a node serves the final blocks that it reports, as far as the polls show. Pure."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from math import inf
+
+from runner.engine.observe.block_anchors import MAX_ANCHORS
+
+LAG_S = 5.0
+"""How long a node may name a new final block before it serves it by height."""
+IDLE_S = 1.0
+"""Time without a lookup after which the last final block is read again."""
+
+
+class ServedBlocks:
+    """The lookups of one node's own final blocks. They date a loss, and tell the audit where to look."""
+
+    def __init__(self) -> None:
+        self.missed_at: dict[int, float] = {}
+        """Height → when the node first lacked that block, unless it has served it since. Oldest first."""
+        self.owed = -1
+        """The greatest height whose absence a lagging index cannot explain."""
+        self.read_at = -inf
+        self._reported: set[int] = set()
+        self._recent_tips: deque[tuple[float, int]] = deque()
+        self._missed_before_faults: deque[int] = deque(maxlen=2 * MAX_ANCHORS)
+        self._has_restarted = False
+        self._resumed_at: int | None = None
+        """A new process's first tip, until it is served. It may be a snapshot, which has no block."""
+
+    def update(self, t: float, tip: int | None, is_served: Mapping[int, bool]) -> None:
+        """Record a sample: the node's tip, if it responded, and the results of its lookups by height."""
+        if tip is not None:
+            self._reported.add(tip)
+            self._recent_tips.append((t, tip))
+            if self._has_restarted:
+                self._has_restarted, self._resumed_at = False, tip
+        while self._recent_tips and self._recent_tips[0][0] <= t - LAG_S:
+            _, settled = self._recent_tips.popleft()
+            self.owed = max(self.owed, settled)
+        for height, served in is_served.items():
+            self.read_at = t
+            if served:
+                self._reported.add(height)
+                self.missed_at.pop(height, None)
+                self.owed = max(self.owed, height)
+                if height == self._resumed_at:
+                    self._resumed_at = None
+            elif height in self._reported and height != self._resumed_at:
+                self.missed_at.setdefault(height, t)
+
+    def fault_began(self) -> None:
+        """Keep the last missed height, which a miss after the fault would hide."""
+        self._missed_before_faults.extend(set(self._last_missed()).difference(self._missed_before_faults))
+
+    def restarted(self) -> None:
+        """Allow no lag for the old process's blocks. The audit reads them through its anchors."""
+        self.owed = max([self.owed, *(tip for _, tip in self._recent_tips)])
+        self._reported.clear()
+        self._has_restarted = True
+
+    def suspects(self) -> list[int]:
+        """Return the last missed height before each fault, and of the whole run."""
+        return [one for one in (*self._missed_before_faults, *self._last_missed()) if one in self.missed_at]
+
+    def _last_missed(self) -> list[int]:
+        return [next(reversed(self.missed_at))] if self.missed_at else []
