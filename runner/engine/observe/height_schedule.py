@@ -159,4 +159,4 @@ class HeightSchedule:
         if free_nodes:
             chosen = common.choose(tips, reported, busy=tips.keys() - free_nodes)
             for node in sorted(free_nodes):
-                yield chains[node].lookup, chosen.get(node, chains[node].idle_height(t))
+                yield chains[node].lookup, chosen.get(node, chains[node].idle_height())

@@ -13,7 +13,7 @@ from runner.engine.observe.final_heights import FinalHeights
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.reorg_tracer import ReorgTracer
-from runner.engine.observe.served_blocks import IDLE_S, ServedBlocks
+from runner.engine.observe.served_blocks import ServedBlocks
 from runner.judge.observed.snapshot import EMPTY, Point
 
 FIRST_BLOCKS_S = 5.0
@@ -236,13 +236,13 @@ class NodeChain:
         heights = self._batches.next_heights(len(self._batch_lookups)) if self._batch_lookups else ()
         return list(zip(self._batch_lookups, heights, strict=False))
 
-    def idle_height(self, t: float) -> int | None:
+    def idle_height(self) -> int | None:
         """Return the height to request when there is nothing else to read, or None to send no request.
 
         That is the tip's height if the node has no query for its tip block, because a replacement of that
         block would otherwise go unnoticed. A final tip is read now and then, so that its loss has a date.
         """
-        is_due = self.served is not None and t >= self.served.read_at + IDLE_S
+        is_due = self.served is not None and self.served.is_idle
         return self.tip if is_due or not self.has_tip_query else None
 
 

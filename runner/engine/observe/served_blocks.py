@@ -22,7 +22,8 @@ class ServedBlocks:
         """Height → when the node first lacked that block, unless it has served it since. Oldest first."""
         self.owed = -1
         """The greatest height whose absence a lagging index cannot explain."""
-        self.read_at = -inf
+        self.is_idle = False
+        self._read_at = -inf
         self._reported: set[int] = set()
         self._recent_tips: deque[tuple[float, int]] = deque()
         self._missed_before_faults: deque[int] = deque(maxlen=2 * MAX_ANCHORS)
@@ -40,8 +41,10 @@ class ServedBlocks:
         while self._recent_tips and self._recent_tips[0][0] <= t - LAG_S:
             _, settled = self._recent_tips.popleft()
             self.owed = max(self.owed, settled)
+        if is_served:
+            self._read_at = t
+        self.is_idle = t >= self._read_at + IDLE_S
         for height, served in is_served.items():
-            self.read_at = t
             if served:
                 self._reported.add(height)
                 self.missed_at.pop(height, None)
