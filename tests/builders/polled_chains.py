@@ -40,11 +40,14 @@ class PolledChains:
         lookup_every_s: float = EVERY_S,
         offset_s: Callable[[str], float] = lambda path: 0.0,
         lacks: Callable[[str, int, float], bool] = lambda node, height, t: False,
+        units: Mapping[str, str] | None = None,
         final: Callable[[str, float], tuple[int, str] | None] | None = None,
         **keys: Any,
     ) -> None:
         paths = ["/tip", "/block/$height"] if by_height else ["/tip"]
         observe = [{"http": path, "facts": {fact: ["height", "hash"]}} for path in paths]
+        if units:
+            observe[0]["units"] = units
         if final:
             observe[0]["facts"] = {"head": ["height", "hash"], "finalized": ["final.0", "final.1"]}
         nodes = {"count": 3, "run": ["x"], "ports": {"api": 80}}

@@ -183,7 +183,8 @@ class _NodeAudit:
                 self._heights.append(owed)
                 self._queue.append(owed)
         # This response may complete the proof that an earlier height is an empty slot.
-        if (empty_height := self._slots.add_result(height, result)) is not None:
+        empty_height = self._slots.add_result(height, result)
+        if empty_height is not None and not self._served.is_hole(empty_height):
             self._add_block(empty_height, EMPTY)
 
     def _add_block(self, height: int, digest: str) -> None:

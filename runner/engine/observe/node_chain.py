@@ -47,7 +47,8 @@ class NodeChain:
         self._keeps_anchors = fact in watched.prefixes or fact != "head"
         self.anchors = Anchors(watched=fact in watched.prefixes)
         self.final: FinalHeights | None = None
-        self.served = ServedBlocks() if self.lookup and fact != "head" else None
+        has_slots = any(one.definition.spec.units.get(fact) == "slot" for one in self._block_queries)
+        self.served = ServedBlocks(has_slots=has_slots) if self.lookup and fact != "head" else None
         # Without a lookup, an anchor cannot be requested. The tracer then follows the lists of recent blocks.
         needs_tracer = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self.tracer = ReorgTracer() if needs_tracer else None
@@ -73,7 +74,7 @@ class NodeChain:
         if self._keeps_anchors and self._latest_block is not None:
             self.anchors.add(name, (self._latest_block[0], self._latest_block[1]), t)
         if self.served:
-            self.served.fault_began()
+            self.served.keep(self.served.last_missed())
 
     def restarted(self, t: float) -> None:
         """Discard the previous process's state, and schedule a re-read of the pre-fault blocks."""
@@ -141,7 +142,9 @@ class NodeChain:
                 empty_height = lookup.requested_height if lookup.requested_height in empty_heights else None
             else:
                 empty_height = self.slots.add_result(lookup.requested_height, lookup.result(self.fact))
-            if empty_height is not None:
+            if empty_height is not None and self.served and self.served.is_hole(empty_height):
+                self.served.keep([empty_height])
+            elif empty_height is not None:
                 points.append([empty_height, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
             lookup.new_points[self.fact] = [

@@ -3,21 +3,22 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from math import inf
 
 from runner.engine.observe.block_anchors import MAX_ANCHORS
 
 LAG_S = 5.0
 """How long a node may name a new final block before it serves it by height."""
-IDLE_S = 1.0
+IDLE_S = 0.9
 """Time without a lookup after which the last final block is read again."""
 
 
 class ServedBlocks:
     """The lookups of one node's own final blocks. They date a loss, and tell the audit where to look."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_slots: bool = False) -> None:
+        self._has_slots = has_slots
         self.missed_at: dict[int, float] = {}
         """Height → when the node first lacked that block, unless it has served it since. Oldest first."""
         self.owed = -1
@@ -26,7 +27,7 @@ class ServedBlocks:
         self._read_at = -inf
         self._reported: set[int] = set()
         self._recent_tips: deque[tuple[float, int]] = deque()
-        self._missed_before_faults: deque[int] = deque(maxlen=2 * MAX_ANCHORS)
+        self._suspects: deque[int] = deque(maxlen=2 * MAX_ANCHORS)
         self._has_restarted = False
         self._resumed_at: int | None = None
         """A new process's first tip, until it is served. It may be a snapshot, which has no block."""
@@ -54,19 +55,23 @@ class ServedBlocks:
             elif height in self._reported and height != self._resumed_at:
                 self.missed_at.setdefault(height, t)
 
-    def fault_began(self) -> None:
-        """Keep the last missed height, which a miss after the fault would hide."""
-        self._missed_before_faults.extend(set(self._last_missed()).difference(self._missed_before_faults))
+    def is_hole(self, height: int) -> bool:
+        """Return whether a height that looks like an empty slot has only lost its block."""
+        return height in self._reported and not self._has_slots
+
+    def keep(self, heights: Iterable[int]) -> None:
+        """Have the audit read these heights, even if others are missed later."""
+        self._suspects.extend(set(heights).difference(self._suspects))
 
     def restarted(self) -> None:
         """Allow no lag for the old process's blocks. The audit reads them through its anchors."""
         self.owed = max([self.owed, *(tip for _, tip in self._recent_tips)])
-        self._reported.clear()
         self._has_restarted = True
 
     def suspects(self) -> list[int]:
-        """Return the last missed height before each fault, and of the whole run."""
-        return [one for one in (*self._missed_before_faults, *self._last_missed()) if one in self.missed_at]
+        """Return the heights that the audit must read."""
+        return [one for one in (*self._suspects, *self.last_missed()) if one in self.missed_at]
 
-    def _last_missed(self) -> list[int]:
+    def last_missed(self) -> list[int]:
+        """Return the height that the node began to lack last, if any."""
         return [next(reversed(self.missed_at))] if self.missed_at else []

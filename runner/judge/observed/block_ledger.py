@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, filterfalse, islice, repeat
+from math import inf
 from typing import Any
 
 from runner.judge.observed.fork_detection import ReportedChain
@@ -675,6 +676,16 @@ class Ledger:
             )
         }
         return {digest: nodes for digest, nodes in (reports | {EMPTY: skipping}).items() if nodes}
+
+    def merely_lacked(self, node: str, height: int, digest: str) -> bool:
+        """Return whether a node's chain already descended from a block when it showed its slot as empty."""
+        empty_at, holders = self.reports[height][EMPTY][node], self.reports[height][digest].keys() - {node}
+        return any(
+            reporters.get(node, inf) <= empty_at and not holders.isdisjoint(reporters)
+            for later, blocks in self.reports.items()
+            for later_digest, reporters in blocks.items()
+            if later > height and later_digest != EMPTY
+        )
 
     def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
         """Bundle a node's ``tip`` and hashes, so that they can be compared with those of other nodes.

@@ -28,7 +28,7 @@ from runner.judge.observed.proposals import Proposals
 from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
 from runner.judge.observed.reorgs import Reorgs
 from runner.judge.observed.sample_changes import Change, PointGroup, SampleChanges
-from runner.judge.observed.snapshot import GraphBaseline, Point, Snapshot
+from runner.judge.observed.snapshot import EMPTY, GraphBaseline, Point, Snapshot
 from runner.judge.observed.stray_heads import Stray, StrayHeads
 from runner.judge.observed.time_series import COUNTER_SUFFIX, Column, Series
 from runner.judge.observed.visibility import Visibility, resolution_s
@@ -395,6 +395,8 @@ class FactHistory:
     def _record_replaced(self, t: float, fact: str, by_node: Iterable[tuple[str, Replaced]]) -> None:
         for node, replaced in by_node:
             for height, old, new in replaced:
+                if old == EMPTY and self.ledgers[fact].merely_lacked(node, height, new):
+                    continue
                 text = f"replaced {old[:8]} by {new[:8]} at height {height}"
                 self._record_decrease(t, node, fact, text, is_replacement=True)
 

@@ -1,6 +1,7 @@
 """A node may report an unbroken ``finalized``, and yet have lost blocks below it in a restart."""
 
 import json
+from math import inf
 from random import Random
 
 import pytest
@@ -26,6 +27,9 @@ def no_rollback(
     rate=0,
     first=None,
     lost_at=BACK,
+    back_at=inf,
+    resumes_from_s=None,
+    check="never_back",
     killed=ALL,
     ends="kill",
     other="n3",
@@ -33,7 +37,7 @@ def no_rollback(
     preset=None,
     **keys,
 ):
-    """From ``lost_at`` on, ``lacks`` gets a height, the last one before the step ``crash``, and the tip.
+    """``lacks`` gets a height, the last one before the step ``crash``, and the present one.
 
     That step ``ends`` the nodes by a "kill", a "wipe" or a "stop". At ``other_at``, the step ``other`` kills
     one node without harm. ``preset`` is the path for a preset that declares ``volatile_finality``.
@@ -42,11 +46,13 @@ def no_rollback(
     rate, first = rate or rng.choice([1, 4, 30]), first or rng.choice([0, 100])
 
     def tip(node, t):
+        if resumes_from_s and node in killed and BACK <= t < BACK + 1:
+            return first + int(rate * resumes_from_s)
         is_other = other_at and node == other and other_at < t < other_at + 2
         return None if (node in killed and KILLED < t < BACK) or is_other else first + int(rate * t)
 
     def is_missing(node, height, t):
-        return node in nodes and t > lost_at and lacks(height, tip(node, 12), tip(node, t))
+        return node in nodes and lost_at < t < back_at and lacks(height, tip(node, 12), tip(node, t))
 
     journal = Journal(World(list(ALL)), END).kill(KILLED, BACK, list(killed), wipe=ends == "wipe")
     for node in killed if ends == "stop" else ():
@@ -66,7 +72,7 @@ def no_rollback(
     scenario = {"seatrial": 2, "network": network, "timeline": timeline, "limits": {"lose_quorum": True}}
     run |= {"nodes": [node | {"group": "nodes"} for node in run["nodes"]]}
     verdict = judge(load(scenario | keys).scenario, [run, *events])
-    (result,) = (one for one in verdict.expectations if one.name == STANDARD["never_back"].result)
+    (result,) = (one for one in verdict.expectations if one.name == STANDARD[check].result)
     return result, verdict.not_checked
 
 
@@ -234,6 +240,25 @@ def test_a_killed_node_may_resume_from_a_snapshot_without_its_block(seed, rate, 
 
     steps = {"killed": ["n1"], "preset": tmp_path / "chain.json"}
     assert outcome(seed, lacks, ["n1"], rate=rate, **steps) == (set(), False)
+
+
+@pytest.mark.parametrize("rate", [1, 4, 30])
+@pytest.mark.parametrize("killed", [("n1",), ALL])
+def test_a_skipped_block_is_neither_replaced_nor_a_conflict(seed, rate, killed, tmp_path):
+    rng = Random(seed)
+    from_s, until_s = rng.uniform(8, 11), rng.choice([12, 14.5])
+
+    def verdict(check, back_at):
+        def lacks(height, last, tip):
+            return int(rate * from_s) < height - last + 12 * rate <= rate * until_s
+
+        steps = {"killed": killed, "resumes_from_s": from_s, "preset": tmp_path / "chain.json"}
+        return no_rollback(seed, lacks, killed, rate=rate, back_at=back_at, check=check, **steps)[0].verdict
+
+    back_at = rng.uniform(18, 26)
+    assert verdict("never_back", back_at) == verdict("no_conflict", back_at) == "held"
+    assert verdict("never_back", inf) == ("violated" if killed == ALL else "held")
+    assert verdict("no_conflict", inf) == "held"
 
 
 def test_a_waiver_of_the_last_step_does_not_hide_the_final_audit(seed):

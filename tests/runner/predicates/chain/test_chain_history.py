@@ -406,6 +406,14 @@ def test_a_missing_block_is_no_conflict_if_the_node_shares_a_later_one(others_re
     ).run(12)
     chains.write("audit", fact="finalized", nodes={"n1": {"points": [[13, "empty"]]}})
     assert result(chains, {"no_conflict": "finalized"}) is expected
+    chains.run(13).write("audit", fact="finalized", nodes={"n1": {"points": [[13, "main13"]]}})
+    assert result(chains.run(14), {"never_back": "finalized"}) is expected
+
+
+@pytest.mark.parametrize(("units", "expected"), [({}, HELD), ({"finalized": "slot"}, VIOLATED)])
+def test_a_final_block_becomes_an_empty_slot_only_if_heights_are_slots(units, expected):
+    chains = PolledChains(lacks=lambda node, height, t: height > 5 and height % 3 == 0, units=units)
+    assert result(chains.run(12), {"never_back": "finalized"}) is expected
 
 
 @pytest.mark.parametrize(("first", "expected"), [(24, "unknown"), (99, "held")])
