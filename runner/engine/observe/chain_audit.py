@@ -121,13 +121,12 @@ class _NodeAudit:
         # Read first the height that all nodes have, then the pre-fault blocks (newest first), then the rest.
         common_tip, other_shared_heights = shared[:1], shared[1:]
         pre_fault_heights = chain.anchors.heights() + (chain.final.anchors.heights() if chain.final else [])
-        heights = dict.fromkeys(
-            [*common_tip, *reversed(pre_fault_heights), *other_shared_heights, *self._served.suspects()]
-        )
+        heights = dict.fromkeys([*common_tip, *reversed(pre_fault_heights), *other_shared_heights])
         if self._tracer and self._tip >= 0:
             heights[self._tip] = None
         self._heights = [height for height in heights if height <= self._tip]
         self._queue = list(self._heights)
+        self._missed = sorted(height for height in self._served.missed_at if height <= self._tip)
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
         self._stale: set[int] = set()
@@ -154,7 +153,22 @@ class _NodeAudit:
         height = self._tracer.next_height(self._tip) if self._tracer else None
         if height is not None and height not in self._heights:
             self._heights.append(height)
-        return self._stale.pop() if height is None and self._stale else height
+        if height is None:
+            return self._stale.pop() if self._stale else self._next_missed()
+        return height
+
+    def _next_missed(self) -> int | None:
+        """The heights that the polls missed come last, as they may be more than the audit has time for."""
+        while self._missed:
+            height = min(self._missed.pop(), self._owed)
+            if height >= 0 and height not in self._heights:
+                self._heights.append(height)
+                return height
+        return None
+
+    @property
+    def _owed(self) -> int:
+        return max([self._served.owed, *self._hashes])
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
         """Return this node's request for the block at ``height``."""
@@ -231,8 +245,8 @@ class _NodeAudit:
             "why": next(reasons, self._nothing_to_read_reason),
         }
         missing = (height for height in sorted(self._heights) if self._hashes.get(height, EMPTY) == EMPTY)
-        owed = max([self._served.owed, *self._hashes])
-        if absent := [height for height in missing if self._absences[height] >= DENIALS and height <= owed]:
+        denied = (height for height in missing if self._absences[height] >= DENIALS)
+        if absent := [height for height in denied if height <= self._owed]:
             result["absent"] = absent
         missed_at = self._served.missed_at
         if missed := [[height, missed_at[height]] for height in absent if height in missed_at]:

@@ -13,7 +13,7 @@ from runner.engine.observe.final_heights import FinalHeights
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.reorg_tracer import ReorgTracer
-from runner.engine.observe.served_blocks import ServedBlocks
+from runner.engine.observe.served_blocks import LAG_S, ServedBlocks
 from runner.judge.observed.snapshot import EMPTY, Point
 
 FIRST_BLOCKS_S = 5.0
@@ -73,8 +73,6 @@ class NodeChain:
         """Save the last known block before a fault that starts at ``t``, to read it again later."""
         if self._keeps_anchors and self._latest_block is not None:
             self.anchors.add(name, (self._latest_block[0], self._latest_block[1]), t)
-        if self.served:
-            self.served.keep(self.served.last_missed())
 
     def restarted(self, t: float) -> None:
         """Discard the previous process's state, and schedule a re-read of the pre-fault blocks."""
@@ -140,16 +138,20 @@ class NodeChain:
             points = lookup.new_points.get(self.fact, [])
             if lookup.definition.batched or lookup.definition.reads_tip:
                 empty_height = lookup.requested_height if lookup.requested_height in empty_heights else None
+            elif self._is_late(lookup.requested_height):
+                empty_height = None
             else:
                 empty_height = self.slots.add_result(lookup.requested_height, lookup.result(self.fact))
-            if empty_height is not None and self.served and self.served.is_hole(empty_height):
-                self.served.keep([empty_height])
-            elif empty_height is not None:
+            if empty_height is not None and not (self.served and self.served.is_hole(empty_height)):
                 points.append([empty_height, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
             lookup.new_points[self.fact] = [
                 block for block in points if self.last_height is not None and block[0] <= self.last_height
             ]
+
+    def _is_late(self, height: int) -> bool:
+        """Return whether a miss would be a lag. Checking it for an empty slot would waste several turns."""
+        return self.served is not None and self.served.may_lag(height) and self.slots.next_height() is None
 
     @property
     def is_traceable(self) -> bool:
@@ -220,7 +222,8 @@ class NodeChain:
 
         There are two sources: the blocks saved before faults (``anchors``), and the node's former tips (the
         tracer). They take turns, except that a saved block comes first just after its fault has ended or the
-        node has restarted. Return None if there is nothing to read.
+        node has restarted. A spare turn goes to a block that the node was late to serve. Return None if there
+        is nothing to read.
         """
         if self.tip is None:
             return None
@@ -232,6 +235,9 @@ class NodeChain:
             height = self.anchors.routine_height(self.tip, t)
         if height is None and self.tracer:
             height = self.tracer.next_height(self.tip)
+        if height is None and self.served and self.slots.next_height() is None:
+            # Every second turn is left for new blocks, unless the late ones pile up.
+            height = self.served.next_overdue(self.tip, t if self._anchors_first else t - LAG_S)
         return height
 
     def next_batch(self) -> list[tuple[QueryState, int]]:

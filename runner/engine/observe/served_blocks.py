@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from math import inf
-
-from runner.engine.observe.block_anchors import MAX_ANCHORS
 
 LAG_S = 5.0
 """How long a node may name a new final block before it serves it by height."""
@@ -27,7 +25,7 @@ class ServedBlocks:
         self._read_at = -inf
         self._reported: set[int] = set()
         self._recent_tips: deque[tuple[float, int]] = deque()
-        self._suspects: deque[int] = deque(maxlen=2 * MAX_ANCHORS)
+        self._to_reread: deque[tuple[float, int]] = deque()
         self._has_restarted = False
         self._resumed_at: int | None = None
         """A new process's first tip, until it is served. It may be a snapshot, which has no block."""
@@ -52,26 +50,28 @@ class ServedBlocks:
                 self.owed = max(self.owed, height)
                 if height == self._resumed_at:
                     self._resumed_at = None
-            elif height in self._reported and height != self._resumed_at:
-                self.missed_at.setdefault(height, t)
+            elif height in self._reported and height != self._resumed_at and height not in self.missed_at:
+                self.missed_at[height] = t
+                if self.may_lag(height):
+                    self._to_reread.append((t + LAG_S, height))
+
+    def may_lag(self, height: int) -> bool:
+        """Return whether the node has reported a block too recently to owe it."""
+        return height in self._reported and height > self.owed
 
     def is_hole(self, height: int) -> bool:
         """Return whether a height that looks like an empty slot has only lost its block."""
         return height in self._reported and not self._has_slots
-
-    def keep(self, heights: Iterable[int]) -> None:
-        """Have the audit read these heights, even if others are missed later."""
-        self._suspects.extend(set(heights).difference(self._suspects))
 
     def restarted(self) -> None:
         """Allow no lag for the old process's blocks. The audit reads them through its anchors."""
         self.owed = max([self.owed, *(tip for _, tip in self._recent_tips)])
         self._has_restarted = True
 
-    def suspects(self) -> list[int]:
-        """Return the heights that the audit must read."""
-        return [one for one in (*self._suspects, *self.last_missed()) if one in self.missed_at]
-
-    def last_missed(self) -> list[int]:
-        """Return the height that the node began to lack last, if any."""
-        return [next(reversed(self.missed_at))] if self.missed_at else []
+    def next_overdue(self, tip: int, t: float) -> int | None:
+        """Return a missed height to read once more, now that a lag no longer explains its absence."""
+        while self._to_reread and self._to_reread[0][0] <= t:
+            _, height = self._to_reread.popleft()
+            if height in self.missed_at and height <= tip:
+                return height
+        return None

@@ -213,6 +213,38 @@ def test_a_hole_that_a_poll_met_is_audited(seed, rate):
 
 
 @pytest.mark.parametrize("rate", [1, 4, 30])
+@pytest.mark.parametrize("later_misses", ["lag", "filled hole"])
+def test_later_misses_do_not_hide_a_hole_that_a_poll_met(seed, rate, later_misses):
+    rng = Random(seed)
+    start, lag_s = rng.uniform(1, 6), rng.randint(1, 4)
+
+    def lacks(height, last, tip):
+        is_late = {
+            "lag": height > tip - rate * lag_s,
+            "filled hole": height - last > 9 * rate and tip - last < 17 * rate,
+        }
+        return is_late[later_misses] or start * rate < height - last <= (start + 2) * rate
+
+    assert outcome(seed, lacks, ["n1"], rate=rate, lost_at=0, killed=["n2"]) == ({"n1"}, False)
+
+
+@pytest.mark.parametrize("rate", [1, 4, 30])
+def test_a_lag_does_not_use_up_the_time_of_the_audit(seed, rate):
+    rng = Random(seed)
+    lost = range(start := int(rate * rng.uniform(10, 100)), start + 12 * rate)
+    lag_s = rng.randint(1, 4)
+    chains = PolledChains(
+        tip=lambda node, t: int(rate * t),
+        lacks=lambda node, height, t: height > rate * (t - lag_s) or (node == "n1" and height in lost),
+    )
+    audits = chains.run(200).audit()
+    assert audits["n1"]["absent"]
+    assert all(height in lost for height in audits["n1"]["absent"])
+    assert "absent" not in audits["n2"]
+    assert audits["n2"]["asked"] < 20
+
+
+@pytest.mark.parametrize("rate", [1, 4, 30])
 @pytest.mark.parametrize("other", ["n1", "n3"])
 def test_a_node_may_name_a_final_block_some_seconds_before_it_serves_it(seed, rate, other):
     lag_s = Random(seed).randint(1, 4)
@@ -233,13 +265,13 @@ def test_a_lag_does_not_excuse_a_recent_block_that_is_overdue_or_was_served(seed
     assert outcome(seed, lacks, ["n1"], rate=rate, lost_at=lost_at) == ({"n1"}, False)
 
 
-@pytest.mark.parametrize("rate", [1, 4, 30])
+@pytest.mark.parametrize("rate", [0.3, 1, 4, 30])
 def test_a_killed_node_may_resume_from_a_snapshot_without_its_block(seed, rate, tmp_path):
     def lacks(height, last, tip):
-        return last - rate < height <= last + int(rate * 2.5)
+        return -rate < height - last <= int(rate * 14.5) - int(rate * 12)
 
     steps = {"killed": ["n1"], "preset": tmp_path / "chain.json"}
-    assert outcome(seed, lacks, ["n1"], rate=rate, **steps) == (set(), False)
+    assert outcome(seed, lacks, ["n1"], rate=rate, first=100, **steps) == (set(), False)
 
 
 @pytest.mark.parametrize("rate", [1, 4, 30])
