@@ -7,7 +7,7 @@ are measured, the audit also ends their search, as no later sample can.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
@@ -126,7 +126,7 @@ class _NodeAudit:
             heights[self._tip] = None
         self._heights = [height for height in heights if height <= self._tip]
         self._queue = list(self._heights)
-        self._missed = sorted(height for height in self._served.missed_at if height <= self._tip)
+        self._follow_ups = self._trace_holes()
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
         self._stale: set[int] = set()
@@ -154,17 +154,42 @@ class _NodeAudit:
         if height is not None and height not in self._heights:
             self._heights.append(height)
         if height is None:
-            return self._stale.pop() if self._stale else self._next_missed()
+            return self._stale.pop() if self._stale else next(self._follow_ups, None)
         return height
 
-    def _next_missed(self) -> int | None:
-        """The heights that the polls missed come last, as they may be more than the audit has time for."""
-        while self._missed:
-            height = min(self._missed.pop(), self._owed)
-            if height >= 0 and height not in self._heights:
+    def _trace_holes(self) -> Iterator[int]:
+        """Yield the heights that the polls missed. They come last, as the audit may run out of time."""
+        yield from self._rule_out_pruning()
+        for missed in sorted((one for one in self._served.missed_at if one <= self._tip), reverse=True):
+            if (height := min(missed, self._owed)) >= 0 and height not in self._heights:
                 self._heights.append(height)
-                return height
-        return None
+                yield height
+        yield from self._rule_out_pruning()
+
+    def _rule_out_pruning(self) -> Iterator[int]:
+        """Yield older heights until the node serves one below each missing block, or seems to prune."""
+        for missing in filter(self._served.is_reported, reversed(self._absent())):
+            if any(1 < height < missing and self._has_block(height) for height in self._heights):
+                continue
+            controls = sorted(filter(self._has_block, self._hashes), reverse=True)
+            unread = [one for one in self._served.reported_below(missing) if not self._absences[one]]
+            ever_older = (unread[2**i - 1] for i in range(len(unread).bit_length()))
+            for height in dict.fromkeys(one for one in (*controls, *ever_older) if 1 < one < missing):
+                self._hashes.pop(height, None)  # it may have been pruned since
+                yield height
+                if self._has_block(height):
+                    self._heights = list(dict.fromkeys([*self._heights, height]))
+                    break
+            else:
+                return
+
+    def _has_block(self, height: int) -> bool:
+        return self._hashes.get(height, EMPTY) != EMPTY
+
+    def _absent(self) -> list[int]:
+        """Return the heights at which the node repeatedly had no block, although a lag cannot explain it."""
+        denied = (height for height in sorted(self._heights) if self._absences[height] >= DENIALS)
+        return [height for height in denied if height <= self._owed and not self._has_block(height)]
 
     @property
     def _owed(self) -> int:
@@ -244,9 +269,7 @@ class _NodeAudit:
             "asked": len(self._heights),
             "why": next(reasons, self._nothing_to_read_reason),
         }
-        missing = (height for height in sorted(self._heights) if self._hashes.get(height, EMPTY) == EMPTY)
-        denied = (height for height in missing if self._absences[height] >= DENIALS)
-        if absent := [height for height in denied if height <= self._owed]:
+        if absent := self._absent():
             result["absent"] = absent
         missed_at = self._served.missed_at
         if missed := [[height, missed_at[height]] for height in absent if height in missed_at]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import filterfalse
 from math import inf
 from typing import Any
 
@@ -202,6 +203,8 @@ class NodeChain:
             for query in self._lookups
             if query.requested_height is not None and query.result(self.fact) == "absent"
         }
+        if self.served:
+            heights = set(filterfalse(self.served.may_lag, heights))
         tip = -1 if self.tip is None else self.tip
         return [point for height in sorted(heights) if height <= tip for point in self.anchors.deny(height)]
 

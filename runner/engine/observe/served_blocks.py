@@ -55,6 +55,14 @@ class ServedBlocks:
                 if self.may_lag(height):
                     self._to_reread.append((t + LAG_S, height))
 
+    def is_reported(self, height: int) -> bool:
+        """Return whether the node has named or served a final block at a height."""
+        return height in self._reported
+
+    def reported_below(self, height: int) -> list[int]:
+        """Return the lower heights that had a block, highest first."""
+        return sorted((one for one in self._reported if one < height), reverse=True)
+
     def may_lag(self, height: int) -> bool:
         """Return whether the node has reported a block too recently to owe it."""
         return height in self._reported and height > self.owed

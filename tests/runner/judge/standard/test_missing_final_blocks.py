@@ -228,6 +228,21 @@ def test_later_misses_do_not_hide_a_hole_that_a_poll_met(seed, rate, later_misse
     assert outcome(seed, lacks, ["n1"], rate=rate, lost_at=0, killed=["n2"]) == ({"n1"}, False)
 
 
+@pytest.mark.parametrize("rate", [1, 4, 30, 200])
+@pytest.mark.parametrize("lag_s", [0, 2])
+@pytest.mark.parametrize("hole_s", [0, 2])
+def test_pruned_blocks_do_not_hide_a_newer_hole(seed, rate, lag_s, hole_s):
+    start = Random(seed).uniform(11.5, 12.5)
+
+    def lacks(height, last, tip):
+        is_pruned = height < tip - 9 * rate
+        is_lost = start * rate < height - last <= (start + hole_s) * rate
+        return is_pruned or is_lost or height > tip - lag_s * rate
+
+    lost_at, _ = outcome(seed, lacks, ["n1"], rate=rate, first=100, lost_at=0, killed=["n2"])
+    assert lost_at == ({"n1"} if hole_s else set())
+
+
 @pytest.mark.parametrize("rate", [1, 4, 30])
 def test_a_lag_does_not_use_up_the_time_of_the_audit(seed, rate):
     rng = Random(seed)

@@ -398,6 +398,26 @@ def test_a_denied_block_is_a_loss_unless_the_node_prunes(keeps, expected, down_s
     assert result(chains, "prefix_intact", since=8.2 + down_s, phase="after", begun=8.2) is expected
 
 
+@pytest.mark.parametrize("lag_s", [1, 2, 3, 4])
+@pytest.mark.parametrize("rate", [1, 4, 30])
+@pytest.mark.parametrize("is_lost", [False, True])
+def test_a_final_block_that_is_served_late_leaves_the_prefix_intact(lag_s, rate, is_lost):
+    chains = PolledChains(
+        tip=lambda node, t: 100 + int(rate * t),
+        lacks=lambda node, height, t: (
+            height - 100 > rate * (t - lag_s) or (is_lost and height == 100 + rate * 8)
+        ),
+        expect=[{"always": "prefix_intact"}],
+    )
+    chains.write("steady", zero=0.0)
+    chains.write("step", trial="hit", start=8.2, end=10.2)
+    chains.run(8).write("model", t=8.2, at=8.2, state={"status": {"n3": {"is": "paused"}}})
+    chains.run(10).write("model", t=10.2, at=10.2, state={})
+    chains.run(25)
+    assert bool(chains.reported("n1", "denied")) is is_lost
+    assert result(chains, "prefix_intact", since=8.2, begun=8.2) is (VIOLATED if is_lost else HELD)
+
+
 @pytest.mark.parametrize(("others_reach", "expected"), [(99, HELD), (13, VIOLATED)])
 def test_a_missing_block_is_no_conflict_if_the_node_shares_a_later_one(others_reach, expected):
     chains = PolledChains(
