@@ -27,8 +27,9 @@ _PORT = 5
 
 def unprivileged_python() -> str:
     """An interpreter that every user may run."""
-    if all(os.stat(d).st_mode & 1 for d in _above(os.path.realpath(sys.executable))):
-        return sys.executable
+    resolved = os.path.realpath(sys.executable)
+    if all(os.stat(d).st_mode & 1 for d in _above(resolved)):
+        return resolved
     found = next((p for p in ("/usr/bin/python3", "/usr/local/bin/python3") if os.access(p, os.X_OK)), None)
     return found or pytest.skip("there is no interpreter that an ordinary user may run")
 
