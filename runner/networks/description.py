@@ -385,6 +385,8 @@ class Network:
     """The format of the run's scenario; set by the engine."""
     deploy: Deploy | None = field(default=None, kw_only=True)
     """How each trial deploys the network; None if it exists already or the driver starts it."""
+    disposable: bool = field(default=False, kw_only=True)
+    """Whether the file allows a run to erase the data of an existing network, and to stop all its nodes."""
     operations: Mapping[str, Request] = field(default_factory=dict, kw_only=True)
     """The maintenance and membership operations by name."""
     has_quorum: bool = field(default=False, kw_only=True)

@@ -172,3 +172,8 @@ def _import_object(import_path: str) -> Any:
 def is_disposable(network: Network) -> bool:
     """Return whether each run starts or deploys the network for itself."""
     return driver_keys(network.driver).starts_nodes or network.deploy is not None
+
+
+def may_destroy(network: Network) -> bool:
+    """Return whether a run may erase the network's data, and stop all its nodes."""
+    return network.disposable or is_disposable(network)

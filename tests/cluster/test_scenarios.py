@@ -101,6 +101,11 @@ def test_restart_mode_pod_replaces_only_the_target_pod(cluster: Cluster, tmp_pat
         trial = tmp_path / "restart.yaml"
         trial.write_text(RESTART)
         code, output = run(cluster, file, trial)
+        assert code != 0, "the pods keep their data in an emptyDir"
+        assert "disposable: true" in output
+        assert {pod.metadata.name: pod.metadata.uid for pod in cluster.pods(namespace)} == before
+        file.write_text(f"{file.read_text()}disposable: true\n")
+        code, output = run(cluster, file, trial)
         after = {pod.metadata.name: pod.metadata.uid for pod in cluster.pods(namespace)}
     assert code == 0, output
     assert {name for name in before if before[name] != after.get(name)} == {"validator-1"}

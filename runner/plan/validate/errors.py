@@ -18,6 +18,7 @@ from runner.plan.membership import healthy_model, participants_at, stake_changes
 from runner.plan.model import OccurrenceIndex, Plan, PlannedOccurrence, PlanProblem
 from runner.plan.ports import port_errors
 from runner.plan.validate.host_requirements import LOCAL_ONLY
+from runner.plan.validate.ownership import ownership_errors
 from runner.plan.validate.restartability import irreplaceable_nodes, unrestartable_nodes
 
 
@@ -34,6 +35,7 @@ def plan_errors(plan: Plan) -> list[PlanProblem]:
         _unsupported_interception,
         unrestartable_nodes,
         irreplaceable_nodes,
+        ownership_errors,
         _blast_radius_exceeded,
         _no_quorum,
         _no_stake,

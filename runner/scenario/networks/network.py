@@ -58,6 +58,7 @@ NETWORK_KEYS = (
     "nodes",
     "participants",
     "deploy",
+    "disposable",
     "setup",
     "observe",
     "units",
@@ -94,6 +95,16 @@ class ParsedNetwork:
     facts: frozenset[str] | None = None
     quorum: float = DEFAULT_QUORUM
     links: tuple[Links, ...] = ()
+
+
+class OwnershipFields(Values):
+    """What a run may do to a network that it has not created."""
+
+    disposable: bool = False
+    """Whether an existing network may lose its data, and go down as a whole. Without it, Seatrial refuses a
+    step that wipes a node, or that kills, pauses or restarts all voters at once. A network that Seatrial
+    starts or deploys is always disposable.
+    """
 
 
 def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
@@ -151,6 +162,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     units.update({unit: STANDARD_UNITS[unit] for unit in standard_units})
     links = read_links(raw.get("links"), (*loc, "links"), context)
     udp = _read_udp(raw.get("udp"), (*loc, "udp"), groups, context)
+    own = {"disposable": raw["disposable"]} if "disposable" in raw else {}
+    ownership = validate_model(OwnershipFields, own, loc, context.report) or OwnershipFields()
     operations = read_operations(raw.get("operations"), (*loc, "operations"), context)
     _check_keys(raw, loc, driver or "", context)
     if group_model is not None:
@@ -176,6 +189,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             udp=udp,
             file=os.path.realpath(context.report.key_position((*loc, "driver")).file),
             deploy=deploy,
+            disposable=ownership.disposable,
             operations=operations,
             has_quorum="quorum" in raw or preset_quorum is not None,
             recovery=standard.recovery,

@@ -23,6 +23,7 @@ from runner.scenario.document.top_level import StandardFields
 from runner.scenario.model import Links, Setup
 from runner.scenario.networks.gate_settings import GateSettings
 from runner.scenario.networks.groups import GroupFields
+from runner.scenario.networks.network import OwnershipFields
 from runner.scenario.networks.participants import ParticipantFields
 from runner.scenario.observers.observe import ObserveField
 from runner.scenario.reference.docstrings import field_descriptions
@@ -46,7 +47,7 @@ DISCOVERED_GROUPS = {
 _AnyGroup: Any = reduce(or_, DISCOVERED_GROUPS.values(), GroupFields)
 
 
-class _Common(GateSettings, StandardFields):
+class _Common(GateSettings, OwnershipFields, StandardFields):
     """The network under test: its driver, nodes and observers."""
 
     driver: Annotated[str, Field(json_schema_extra={"enum": list(DRIVERS)})]
