@@ -190,7 +190,7 @@ def _with_recorded_exit(result: Result, ending: TrialExit) -> Result:
         broken=tuple(sorted({*result.broken, *ending.broken})),
         starved=bool(ending.starved_among) and ending.outcome == result.outcome == "inconclusive",
         damage=result.damage or ending.damage,
-        unsupported=ending.unsupported,
+        unsupported=result.unsupported or ending.unsupported,
     )
 
 

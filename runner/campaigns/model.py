@@ -12,6 +12,7 @@ from typing import Literal
 from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
 from runner.records.containers import ContainerFailure
+from runner.records.gate_gaps import Gap
 from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.stops import StopOutcome, StopVerdict
 
@@ -38,6 +39,10 @@ class Series:
     has_faults: bool = True
     optional: bool = field(default=False, kw_only=True)
     """Whether it is left out if a host lacks a capability that it needs."""
+    host_needs: tuple[str, ...] = field(default=(), kw_only=True)
+    """In a candidate's gate, the capabilities without which a host stops the gate before its first fault."""
+    skippable: tuple[str, ...] = field(default=(), kw_only=True)
+    """Its scenarios, if ``skip_if_unsupported`` may name them."""
     is_mixed: bool = field(default=False, kw_only=True)
     """Whether only some nodes run the candidate when the faults come."""
     caveats: tuple[str, ...] = field(default=(), kw_only=True)
@@ -141,6 +146,8 @@ class Gate:
     """The limits of any launch that are known before the first trial."""
     auto_jobs: bool = field(default=False, kw_only=True)
     """Whether ``--jobs`` defaults to ``auto``."""
+    gaps: tuple[Gap, ...] = field(default=(), kw_only=True)
+    """What the files alone show that a candidate's gate cannot test. It then injects no fault."""
 
     def trials(self) -> int:
         """Return the total number of planned trials."""
@@ -227,7 +234,9 @@ class Result:
     unsupported: str = field(default="", compare=False, kw_only=True)
     """The capability that a host lacked, if the trial was refused for that."""
     obstacle: str = field(default="", compare=False, kw_only=True)
-    """Why the trial ended before its first fault, if the network cannot be judged."""
+    """Why the trial ended before its first fault, if its journal has no ``gaps``."""
+    gaps: tuple[Gap, ...] = field(default=(), compare=False, kw_only=True)
+    """What the trial found that its gate cannot test."""
     cannot_start: bool = field(default=False, compare=False, kw_only=True)
     """Whether its network never came close to a steady state, so that a repeat is unlikely to help."""
     switched_off: tuple[NotChecked, ...] = field(default=(), compare=False, kw_only=True)

@@ -23,6 +23,7 @@ from runner.records.blind_spots import covered
 from runner.records.compression import open_content
 from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED
+from runner.records.gate_gaps import Gap
 from runner.records.journal import JournalError, Reader
 from runner.records.migration.journals import end_cause
 from runner.records.run_directory import RunDirectory
@@ -39,7 +40,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     not confirm are listed in ``unchecked``.
     """
     directory = RunDirectory(folder)
-    reached_steady_state, end_reason, cause, detail = _read_milestones(directory)
+    reached_steady_state, end_reason, cause, detail, gaps = _read_milestones(directory)
     try:
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
@@ -83,6 +84,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         overdue_stops=tuple(stop for stop in verdict.stops if stop.overdue),
         stop_outcomes=frozenset(stop.outcome for stop in verdict.stops),
         failures=failures_in(verdict),
+        gaps=gaps,
     )
     if verdict.verdict != "inconclusive":
         return result
@@ -93,7 +95,8 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     is_truncated = not end_reason and verdict.exit_code != ABORTED  # a killed runner writes no end
     return replace(
         result,
-        obstacle=detail if cause == "unjudgeable" else "",
+        obstacle=detail if cause == "unjudgeable" and not gaps else "",
+        unsupported=detail if cause == "unsupported" else "",
         cannot_start=cause in ("node_not_ready", "not_created", "never_steady"),
         is_unreadable=is_truncated or inspection.is_damaged,
         crashed_at_start=exited or inspection.exited_in_deployment,
@@ -143,7 +146,8 @@ def _was_ended_by_network(verdict: Verdict, end_reason: str, cause: str) -> bool
     ``end_reason`` and ``cause`` come from the journal's ``end`` event. Without one, the verdict decides.
     """
     if end_reason:
-        return end_reason == "abort" or cause in ("node_exited", "node_not_ready")
+        is_own_choice = cause in ("unjudgeable", "unsupported")
+        return (end_reason == "abort" and not is_own_choice) or cause in ("node_exited", "node_not_ready")
     return _is_unhealthy(verdict) and verdict.exit_code != ABORTED
 
 
@@ -259,17 +263,18 @@ def _judged_again(directory: RunDirectory) -> Verdict:
     return judge(stored_scenario(read_bytes(directory.scenario)), Reader(directory.journal))
 
 
-def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str, str]:
-    """Return whether the run reached its steady state, and the reason, cause and detail of its end."""
+def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str, str, tuple[Gap, ...]]:
+    """Return whether the run reached its steady state, and its end's reason, cause, detail and gaps."""
     began = False
     with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
         for line in journal:
             if match := _MILESTONE.search(line, 0, 120):  # the event's name is near the start of its line
                 if match[1] == b"end":
                     end = json.loads(line)
-                    return began, str(end["why"]), end_cause(end), str(end.get("detail", ""))
+                    gaps = tuple(Gap(**one) for one in end.get("gaps", ()))
+                    return began, str(end["why"]), end_cause(end), str(end.get("detail", "")), gaps
                 began = True
-    return began, "", "", ""
+    return began, "", "", "", ()
 
 
 def is_brief(directory: RunDirectory) -> bool:

@@ -15,6 +15,7 @@ from runner.campaigns.gate.candidate import rules as candidate_rules
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Baseline, Gate, Result
+from runner.records.gate_gaps import Gap
 from runner.reports.formatting import count
 
 GateOutcome = Literal["launch", "do not launch", "cannot tell"]
@@ -34,6 +35,8 @@ class Decision:
     left_out: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The optional scenarios that the network or a host cannot support, each with the reason."""
     on_previous: tuple[Result, ...] = field(default=(), kw_only=True)
+    gaps: tuple[Gap, ...] = field(default=(), kw_only=True)
+    """What a candidate's gate cannot test."""
 
     @property
     def invalid(self) -> str:
@@ -95,6 +98,7 @@ def decide(
         rules=tuple(checked_rules),
         interrupted=tuple(interrupted),
         left_out={**gate.left_out, **refused},
+        gaps=tuple(candidate_rules.gaps_of(gate, results)),
     )
 
 

@@ -114,6 +114,8 @@ def why_unsupported(
 def _driver_limit(scenario: Scenario) -> str:
     if not scenario.network.surveyed:
         return ""
+    # A missing 'disposable' is no limit of the driver. It must refuse the gate, not drop a scenario.
+    scenario = replace(scenario, network=replace(scenario.network, disposable=True))
     nodes, seed = nodes_of(scenario.network), scenario.seed or 0
     try:
         plan = make(scenario, nodes, seed)

@@ -8,6 +8,7 @@ from typing import Any
 
 from faults.fault import Fault
 from runner.plan.model import Plan, PlanProblem
+from runner.scenario.model import Scenario
 from runner.scenario.standard.voting_power import power_facts
 
 CLOCK_MACHINES = ("x86_64", "aarch64")
@@ -99,10 +100,16 @@ LOCAL_ONLY = frozenset(
 
 def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
     """Map each required capability to the first step that needs it, including undecided steps."""
+    baseline = {"shape": RequiredBy("links")} if any(rule.condition for rule in plan.baseline_links) else {}
+    return baseline | {
+        name: by for name, by in step_requirements(plan.scenario).items() if name not in baseline
+    }
+
+
+def step_requirements(scenario: Scenario) -> dict[str, RequiredBy]:
+    """Map each capability that a scenario's timeline requires to the first step that needs it."""
     required: dict[str, RequiredBy] = {}
-    if any(rule.condition for rule in plan.baseline_links):
-        required["shape"] = RequiredBy("links")
-    for step in plan.scenario.timeline:
+    for step in scenario.timeline:
         for requirement in _fault_requirements(step.fault):
             required.setdefault(requirement, RequiredBy(step.name, step.line))
     return required

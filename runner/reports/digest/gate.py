@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from faults.name_lists import abbreviate
+from runner.records.gate_gaps import Gap, lines_to_add
 from runner.records.log_templates import log_template
 from runner.records.verdict import Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
@@ -30,7 +31,7 @@ _REQUIREMENTS = {
     "no damage": "no trial showed damage",
     "liveness": "progress was checked",
     "stops": "the nodes stopped in time",
-    "checks": "no check was switched off",
+    "checks": "the gate could check all that applies",
     "containers": "no container failed",
     "journals": "all journals are readable",
 }
@@ -41,7 +42,7 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
     if obstacles := _obstacles(gate, failures):
-        return Digest(gate["answer"], gate["gate"], "no trial could be judged", obstacles)
+        return Digest(gate["answer"], gate["gate"], "no trial could be judged", [*obstacles, *_lines(gate)])
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
         items = _with_versions(items, gate)
@@ -54,7 +55,7 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
         for one in gate.get("incidents", ())
         if one.get("log_line") or f"{one['trial']}: {one['text']}" not in gate["reasons"]
     ]
-    items += [*omissions.incident_items(incidents), *_omitted(gate)]
+    items += [*omissions.incident_items(incidents), *_omitted(gate), *_lines(gate)]
     return Digest(gate["answer"], gate["gate"], about, items)
 
 
@@ -66,6 +67,12 @@ def _obstacles(gate: Record, failures: list[Item]) -> list[Item]:
     if texts := _missing_checks(gate):
         return [Item(Mark.UNKNOWN, text) for text in texts]
     return [] if gate.get("ended_by") or gate.get("incidents") else failures
+
+
+def _lines(gate: Record) -> list[Item]:
+    lines = lines_to_add(Gap(**one) for one in gate.get("gaps", ()))
+    text = "add this to the network file, merged with any such key that it has, and start a new gate:"
+    return [Item(Mark.NOTE, text, code=lines)] if lines and gate["answer"] == "cannot tell" else []
 
 
 def _missing_checks(gate: Record) -> list[str]:

@@ -38,6 +38,8 @@ class Item:
     details: Sequence[Detail] = ()
     source: str = ""
     report: str = ""
+    code: Sequence[str] = ()
+    """Lines to paste into a file, which are neither wrapped nor indented."""
 
 
 @dataclass(frozen=True)

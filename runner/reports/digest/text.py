@@ -53,6 +53,7 @@ def _lines(item: Item, room: int, paint: Paint) -> Iterator[str]:
         wrapped = (line for text in texts for line in wrap(text, room - _LABEL_WIDTH, hanging=hanging))
         for number, line in enumerate(wrapped):
             yield _INDENT + paint(("" if number else label).ljust(_LABEL_WIDTH), "dim") + line
+    yield from map(clean, item.code)
     if item.report:
         yield _INDENT + paint("report".ljust(_LABEL_WIDTH), "dim") + clean(item.report)
 
