@@ -8,7 +8,6 @@ from pathlib import Path
 import yaml
 
 from runner.campaigns.gate.candidate.draft import candidate_of
-from runner.campaigns.gate.candidate.installation import ASSUMED_QUORUM
 from runner.campaigns.gate.tally import short_list
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.overrides import read_file
@@ -47,10 +46,8 @@ def unknown_skips(base: Scenario, names: Collection[str]) -> Iterator[Problem]:
 
 
 def caveats(base: Scenario) -> Iterator[str]:
-    """Yield what a candidate's gate assumes about this network, and the parts that it never runs."""
+    """Yield the parts of this network that a candidate's gate never runs."""
     groups = base.network.groups
-    if not base.network.has_quorum:
-        yield f"the network declares no 'quorum', so the gate assumes {ASSUMED_QUORUM}"
     changed = candidate_of(base).versions
     if changed and (
         same := [one.name for one in groups if not (one.name in changed or one.helper or one.waits)]
