@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+import re
+from typing import Annotated, Any
 
-from pydantic import Field, model_validator
+from pydantic import BeforeValidator, Field, model_validator
 
 from faults.fields import Values
 
@@ -22,3 +23,26 @@ class SecretFields(Values):
         if (self.env is None) == (self.file is None):
             raise ValueError("a secret needs exactly one source: write {env: NAME} or {file: PATH}")
         return self
+
+
+def _as_reference(value: Any) -> Any:
+    if not isinstance(value, dict):
+        return value
+    if len(value) == 1:
+        ((source, name),) = value.items()
+        if source in ("env", "file") and isinstance(name, str) and name:
+            return f"<{source}:{name}>"
+    raise ValueError("a secret needs exactly one source: write {env: NAME} or {file: PATH}")
+
+
+SecretArgument = Annotated[
+    str, BeforeValidator(_as_reference, json_schema_input_type=str | float | bool | SecretFields)
+]
+"""An argument or a variable's value, or a secret. ``{env: NAME}`` becomes the text ``<env:NAME>``."""
+_REFERENCE = re.compile(r"<(env|file):(.+)>", re.DOTALL)
+
+
+def source_of(argument: str) -> dict[str, str]:
+    """Return ``{"env": NAME}`` or ``{"file": PATH}`` if a ``SecretArgument`` is a secret, or else nothing."""
+    match = _REFERENCE.fullmatch(argument)
+    return {match[1]: match[2]} if match else {}
