@@ -12,6 +12,7 @@ from faults.quorum import tolerated
 from runner.campaigns.model import Candidate
 from runner.networks.drivers import nodes_of
 from runner.scenario.model import Group, Network, Scenario
+from runner.scenario.standard.conditions import has_peers
 
 RawStep = dict[str, Any]
 SINGLE_NODE = "there is only one node"
@@ -21,6 +22,10 @@ UPGRADE = "upgrade"
 
 class Unsupported(Exception):
     """The network cannot run the scenario. The message is for the decision."""
+
+
+class NoDataFolder(Unsupported):
+    """The scenario needs the nodes' data folder, which the network file does not name."""
 
 
 class Unadaptable(Exception):
@@ -82,6 +87,13 @@ class Draft:
     def is_single_node(self) -> bool:
         """Whether the network is known to have no second node."""
         return self.network.surveyed and sum(len(group.members) for group in self.groups) == 1
+
+    @property
+    def implied_quorum(self) -> str:
+        """The quorum of a network that need not declare one: a single node, or the built-in network."""
+        if not has_peers(self.network):
+            return "1/2"
+        return "2/3" if all(group.use == "devnet" for group in self.groups) else ""
 
     def set_workload(self, number: int, key: str, value: Any) -> None:
         """Override a field of one workload."""
