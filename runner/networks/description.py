@@ -18,6 +18,7 @@ from faults.request import Request
 from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
 from runner.networks.deploy.config import Deploy
 from runner.networks.protocol import Protocol, Waiver
+from runner.networks.secret_fields import SecretArgument
 from runner.networks.tls import TlsField, TlsFields
 from runner.networks.topology import Topology
 from runner.urls import split_url
@@ -106,9 +107,9 @@ class Version(Values):
     """
 
     # With ``tuple`` as the factory, pydantic would spend 10 ms on parsing its signature.
-    run: Annotated[tuple[Argument, ...], Field(min_length=1, default_factory=lambda: ())]
+    run: Annotated[tuple[SecretArgument, ...], Field(min_length=1, default_factory=lambda: ())]
     """Command of this version, with the same variables as the group's ``run``."""
-    env: dict[str, Argument] = Field(default_factory=dict)
+    env: dict[str, SecretArgument] = Field(default_factory=dict)
     """Environment variables to add to the group's ``env``."""
     bugs: NamesField | None = None
     """Bugs to enable in this version of the built-in network (``use: devnet``)."""
@@ -273,8 +274,8 @@ class Setup(Targets):
     once, in a namespace that can reach all nodes. A failed step ends the run.
     """
 
-    run: tuple[Argument, ...] | None = None
-    """Command to run, as a list of arguments."""
+    run: tuple[SecretArgument, ...] | None = None
+    """Command to run, as a list of arguments. An argument may be ``{env: NAME}`` or ``{file: PATH}``."""
     save: FactName | None = None
     """Variable that stores the output: ``save: id`` defines ``$id``, and ``$n1.id`` for other nodes."""
     copy_: Argument | None = Field(default=None, alias="copy")

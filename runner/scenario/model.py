@@ -449,6 +449,8 @@ class Scenario:
     unavailable: tuple[str, ...] = ()
     """Why custom predicates cannot be evaluated: their package is missing, or their file was not executed."""
     used_parameters: frozenset[str] = field(default=frozenset(), kw_only=True, compare=False, repr=False)
+    secrets: Mapping[str, str | None] = field(default_factory=dict, kw_only=True, compare=False, repr=False)
+    """The values of the placeholders ``<secret:LABEL>`` in the other fields; None if one was not given."""
     format: int = field(default=1, kw_only=True)
     standard: frozenset[str] = field(default=frozenset(), kw_only=True)
     """The standard checks that ``expect`` includes, as far as they apply: all in format 2."""
