@@ -22,6 +22,7 @@ from runner.campaigns.model import Candidate, Gate, Result, Rules, Series
 from runner.campaigns.statistics import median_of, quantile
 from runner.campaigns.trial_identity import Identity
 from runner.input_files import read_json
+from runner.records.gate_gaps import Gap
 from runner.records.run_directory import DirectoryError, RunDirectory
 
 SCHEMA = 0
@@ -95,6 +96,7 @@ def definition(gate: Gate) -> dict[str, Any]:
         **_left_out_to_json(gate.left_out),
         **({"candidate": asdict(gate.candidate)} if gate.candidate else {}),
         **({"caveats": list(gate.caveats)} if gate.caveats else {}),
+        **_gaps_to_json(gate.gaps),
         "file": gate.file,
         "network": gate.network,
         "baseline": gate.baseline,
@@ -109,6 +111,10 @@ def definition(gate: Gate) -> dict[str, Any]:
 def _left_out_to_json(reasons: Mapping[str, str]) -> dict[str, Any]:
     entries = [{"scenario": name, "reason": reason} for name, reason in reasons.items()]
     return {"left_out": entries} if entries else {}
+
+
+def _gaps_to_json(gaps: Sequence[Gap]) -> dict[str, Any]:
+    return {"gaps": [asdict(gap) for gap in gaps]} if gaps else {}
 
 
 def gate_of(data: Mapping[str, Any]) -> Gate:
@@ -142,6 +148,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
         left_out={str(entry["scenario"]): str(entry["reason"]) for entry in data.get("left_out", ())},
         candidate=Candidate(**data["candidate"]) if "candidate" in data else None,
         caveats=tuple(map(str, data.get("caveats", ()))),
+        gaps=tuple(Gap(**entry) for entry in data.get("gaps", ())),
     )
 
 
@@ -158,6 +165,7 @@ def to_json(
         "invalid": decision.invalid,
         "rules": [{"rule": r.name, "status": r.status, "evidence": r.evidence} for r in decision.rules],
         **_left_out_to_json(decision.left_out),
+        **_gaps_to_json(decision.gaps),
         **damage.to_json(results),
         **coverage.to_json(results),
         **regressions.to_json(gate, [*results, *decision.interrupted], decision.on_previous),
