@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, fields, replace
+from math import inf
 from typing import Any, ClassVar
 
 from faults.conditions.condition import OnLinks
 from faults.conditions.ports import Port
+
+ORDINARY_DELAY_S, ORDINARY_LOSS, ORDINARY_RATE_BIT_S = 0.25, 0.05, 100e6
+"""The worst link on which a healthy quorum must still work."""
 
 
 @dataclass(frozen=True)
@@ -57,6 +61,18 @@ class LinkCondition(OnLinks, key="links"):
     def at_worst(self) -> LinkCondition:
         """Return a bound on the shaping of any port."""
         return self.at_port([port for ports, _ in self.at_ports for port in ports])
+
+    def is_ordinary(self, baseline: LinkCondition) -> bool:
+        """Return whether the latency, loss and bandwidth are each ordinary, or no worse than ``baseline``.
+
+        Jitter counts as latency, and corruption as loss. Duplication and reordering hold no packet back.
+        """
+        worst, usual = self.at_worst(), baseline.at_worst()
+        return (
+            worst.delay_s + worst.jitter_s <= max(ORDINARY_DELAY_S, usual.delay_s + usual.jitter_s) + 1e-9
+            and _either(worst.loss, worst.corrupt) <= max(ORDINARY_LOSS, _either(usual.loss, usual.corrupt))
+            and (worst.rate_bit_s or inf) >= min(ORDINARY_RATE_BIT_S, usual.rate_bit_s or inf)
+        )
 
     def describe(self) -> dict[str, Any]:
         """Serialise the parameters that have an effect."""

@@ -22,7 +22,8 @@ from runner.records.migration.journals import REVISION
 def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
     """Return the fields of ``run``, the first event; ``run`` is the run directory's name.
 
-    ``audits`` and ``records_effects`` mark features of this journal, and ``undisturbed`` a control trial.
+    ``audits``, ``records_effects`` and ``narrow_excuses`` mark features of this journal, and ``undisturbed``
+    a control trial.
     """
     scenario = plan.scenario
     graces = startup_graces(scenario.network)
@@ -36,6 +37,7 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
         "seed": plan.seed,
         "audits": True,
         "records_effects": True,
+        "narrow_excuses": True,
         "nodes": [_node(node, grace_s=graces.get(node.name), waits=node.name in waiting) for node in nodes],
         "quorum": scenario.network.quorum,
         "units": dict(scenario.network.units),

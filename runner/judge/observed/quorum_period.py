@@ -30,6 +30,8 @@ class QuorumPeriod(NamedTuple):
     """If a batch of a roll began this period: the last change that was no such batch."""
     rolls: tuple[tuple[float, float], ...] = ()
     """The start and end of each roll. A stored run knows them ahead of the roll's batches."""
+    delayed: tuple[str, ...] = ()
+    """The nodes that are in ``healthy`` only because an ordinary link is no impairment."""
 
     @property
     def timed_from(self) -> float:

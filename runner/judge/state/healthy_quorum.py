@@ -8,6 +8,7 @@ from math import inf, nextafter
 from typing import Any, NamedTuple
 
 from faults.conditions.condition import link_condition_kinds, node_condition_kinds
+from faults.conditions.links import LinkCondition
 from faults.quorum import is_quorum
 from faults.voting import running_stake
 from runner.judge.findings.spans import Span, Spans
@@ -58,6 +59,7 @@ class HealthyQuorums:
         self._nodes = [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
         self._helpers = [node["name"] for node in header.get("nodes", ()) if node.get("helper")]
         self._quorum = quorum_of(header)
+        self._allows_ordinary_links = bool(header.get("narrow_excuses"))
         self._periods: dict[object, QuorumPeriod] = {}
         self._longest: dict[str, tuple[float, FaultQuorum]] = {}
 
@@ -121,6 +123,9 @@ class HealthyQuorums:
             changes = changes[: index + 1]
             damaged = frozenset[str]().union(*map(_lost_data, changes))
             period = self._period(changes, membership.at(t), without | damaged, stopped)
+            if period.healthy and changes and changes[-1].state.get("links"):
+                prompt = self._period(changes, membership.at(t), without | damaged, stopped, is_strict=True)
+                period = period._replace(delayed=tuple(n for n in period.healthy if n not in prompt.healthy))
             if changes and not period.healthy:
                 unslowed = [*changes[:-1], self._without_slowdowns(changes)]
                 period = self._period(unslowed, membership.at(t), without | damaged, stopped)._replace(
@@ -174,8 +179,13 @@ class HealthyQuorums:
         possible: Members,
         without: frozenset[str],
         stopped: frozenset[str],
+        *,
+        is_strict: bool = False,
     ) -> QuorumPeriod:
-        """Search for a healthy quorum in the state that follows the fault model's ``changes``."""
+        """Search for a healthy quorum in the state that follows the fault model's ``changes``.
+
+        With ``is_strict``, even a fault that leaves a link ordinary impairs it.
+        """
         last_change = changes[-1] if changes else AppliedState(-inf, -inf, -inf, {})
         join_times = self._model_timeline.joins()
         # A node that may have left counts as absent, but the assumptions decide whether it did.
@@ -185,7 +195,8 @@ class HealthyQuorums:
         # The total stake is that of the started nodes and of those that a membership request has touched.
         members = [*started, *(node for node in self._nodes if node in possible.highest)]
         running = [node for node in started if node not in stopped]
-        links = _Links(last_change.state, self._baseline(changes))
+        allows_ordinary = self._allows_ordinary_links and not is_strict
+        links = _Links(last_change.state, self._baseline(changes), allows_ordinary=allows_ordinary)
         impaired = _impaired(last_change.state) | without
         departed = _certainly_departed(possible)
         for assumption in _assumptions(possible):
@@ -267,6 +278,12 @@ def _lost_data(change: AppliedState) -> set[str]:
     return change.wiped() | damaged
 
 
+def _is_ordinary(now: Sequence[State] | None, before: Sequence[State] | None) -> bool:
+    """Return whether one direction of a link is ordinary, given its shaping as ``_Section`` has it."""
+    shaping, baseline = (LinkCondition.read(one[0] if one else {}) for one in (now, before))
+    return shaping.is_ordinary(baseline)
+
+
 class _Section:
     """One kind of link condition, as blocks of nodes and the conditions between them."""
 
@@ -288,23 +305,28 @@ class _Section:
 class _Links:
     """The links of a state, compared with those before the faults."""
 
-    def __init__(self, state: State, baseline: State) -> None:
+    def __init__(self, state: State, baseline: State, *, allows_ordinary: bool) -> None:
+        self._allows_ordinary = allows_ordinary
         self._sections = {
             kind: (_Section(state, kind), _Section(baseline, kind)) for kind in link_condition_kinds()
         }
 
-    def _is_unchanged(self, a: str, b: str, kinds: Iterable[str]) -> bool:
-        """Return whether the link between two nodes is as before the faults, for these kinds of condition."""
-        sections = map(self._sections.__getitem__, kinds)
-        return all(now.between(a, b) == before.between(a, b) for now, before in sections)
+    def _is_unimpaired(self, a: str, b: str, kinds: Iterable[str]) -> bool:
+        """Return whether these kinds of condition leave a link as before the faults, or ordinary."""
+        for kind in kinds:
+            now, before = (section.between(a, b) for section in self._sections[kind])
+            may_differ = self._allows_ordinary and kind == "links"
+            if now != before and not (may_differ and all(map(_is_ordinary, now, before))):
+                return False
+        return True
 
     def is_intact(self, node: str, others: Collection[str]) -> bool:
         """Return whether none of a node's links to the others has a fault."""
-        return all(self._is_unchanged(node, other, self._sections) for other in others)
+        return all(self._is_unimpaired(node, other, self._sections) for other in others)
 
     def reaches(self, node: str, others: Collection[str]) -> bool:
         """Return whether a node has an uncut link to one of the others, however slow or lossy."""
-        return any(self._is_unchanged(node, other, _CUTS) for other in others)
+        return any(self._is_unimpaired(node, other, _CUTS) for other in others)
 
     def cliques(self, nodes: Sequence[str]) -> list[frozenset[str]]:
         """Return sets of nodes between which no link has a fault, largest first.
@@ -336,6 +358,6 @@ class _Links:
             blocks = tuple(section.block.get(node) for pair in self._sections.values() for section in pair)
             nodes_by_blocks.setdefault(blocks, []).append(node)
         return [
-            group if self._is_unchanged(group[0], group[-1], self._sections) else group[:1]
+            group if self._is_unimpaired(group[0], group[-1], self._sections) else group[:1]
             for group in nodes_by_blocks.values()
         ]

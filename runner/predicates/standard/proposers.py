@@ -95,6 +95,7 @@ class ProposesAgain(NodePredicate):
         if any(start <= view.now.t < end for start, end in view.memory.faults):
             quorum = view.memory.quorum_at(view.now.t)
             present &= set(quorum.healthy if quorum.is_healthy else ())
+            present -= set(quorum.delayed)  # a distant validator may miss its turn
         unnamed = self.turns.keys() - view.roster.names  # any excused node may be one of these
         return present & self.turns.keys() | (unnamed if present.issuperset(view.roster.members) else set())
 

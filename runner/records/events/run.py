@@ -56,6 +56,7 @@ class RunEvent(Stamped):
     log_patterns: NotRequired[Sequence[str]]
     watches_processes: NotRequired[bool]
     records_effects: NotRequired[bool]
+    narrow_excuses: NotRequired[bool]
     led: NotRequired[bool]
     undisturbed: NotRequired[bool]
 

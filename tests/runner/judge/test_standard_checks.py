@@ -33,7 +33,11 @@ def rollback_at(t):
     return at_n1(t, lambda t: chain(t) | {"finalized": chain(t - 5)["finalized"]}, t + 1)
 
 
-SLOW_LINKS = 12.5, {"links": {"blocks": [NODES], "shaped": [[0, 0, {"delay_ms": 150}]]}}
+def shaped(**shaping):
+    return {"links": {"blocks": [NODES], "shaped": [[0, 0, shaping]]}}
+
+
+SLOW_LINKS = 12.5, shaped(delay_s=0.4)
 DEFECTS = {
     "fork": (at_n1(HEAL, forked_head), "agree", "unrecovered"),
     "stuck node": (at_n1(HEAL, lambda t: chain(HEAL)), "progress", "unrecovered"),
@@ -46,7 +50,7 @@ DEFECTS = {
 }
 
 
-def verdict_of(facts=lambda t, node: chain(t), derived=None, models=(), **keys):
+def verdict_of(facts=lambda t, node: chain(t), derived=None, models=(), is_old=False, **keys):
     loaded = load(
         {
             "seatrial": 2,
@@ -66,6 +70,7 @@ def verdict_of(facts=lambda t, node: chain(t), derived=None, models=(), **keys):
     events = [
         {**one, "derived": derived or {}} if one["event"] == "steady" else one for one in journal.events()
     ]
+    events[0] |= {} if is_old else {"narrow_excuses": True}
     return judge(loaded.scenario, events)
 
 
@@ -80,6 +85,29 @@ def test_an_outage_under_slow_links_is_not_reported_as_availability(halt_s, caus
     verdict = verdict_of(lambda t, node: chain(14 if 14 < t < 14 + halt_s else t), models=[SLOW_LINKS])
     assert [one.cause for one in verdict.not_checked if one.check == "available"] == causes
     assert any(one.name == "quorum available" for one in verdict.expectations) != bool(causes)
+
+
+def halts_in_split(t, node):
+    return chain(14 if 14 < t < 23 else t)
+
+
+@pytest.mark.parametrize(
+    ("before", "during", "is_violated"),
+    [
+        ({}, shaped(delay_s=0.25, loss=0.05), True),
+        ({}, shaped(delay_s=0.2, jitter_s=0.1), False),
+        ({}, shaped(delay_s=0.05) | {"clocks": {node: {"offset": 30} for node in NODES}}, False),
+        (shaped(delay_s=0.4), shaped(delay_s=0.4, loss=0.02), True),
+    ],
+)
+def test_an_ordinary_link_excuses_no_outage(before, during, is_violated):
+    verdict = verdict_of(halts_in_split, models=[(1.0, before), (12.5, during)])
+    assert ("available" in failed(verdict)) == is_violated
+
+
+def test_an_ordinary_link_still_excuses_the_outage_of_a_stored_run():
+    verdict = verdict_of(halts_in_split, models=[(12.5, shaped(delay_s=0.05))], is_old=True)
+    assert [one.cause for one in verdict.not_checked if one.check == "available"] == ["impaired"]
 
 
 def test_a_waiver_of_the_step_accepts_an_outage_under_slow_links():
