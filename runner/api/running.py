@@ -51,8 +51,9 @@ def run(
 ) -> Run:
     """Run one trial and return it, whatever its verdict.
 
-    ``scenario`` is a path, or the scenario as a dict. The run directory is that of ``seatrial run``. Raises
-    InputError, RunError or NotHealedError. KeyboardInterrupt propagates after the heal.
+    ``scenario`` is a path, or the scenario as a dict. The run directory is that of ``seatrial run``. Unless
+    ``brief`` is set, the last recovery is watched until its deadline. Raises InputError, RunError or
+    NotHealedError. KeyboardInterrupt propagates after the heal.
     """
     __tracebackhide__ = True
     # When the trial may end early: once its verdict is decided, only once it is violated, or never.
@@ -62,7 +63,7 @@ def run(
         early = "violated"
     else:
         early = ""
-    process = start(scenario, options, early=early, undisturbed=undisturbed)
+    process = start(scenario, options, early=early, undisturbed=undisturbed, watches_deadline=not brief)
     try:
         process.wait()
     except BaseException as error:

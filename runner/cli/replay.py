@@ -49,6 +49,7 @@ def replay(
         choices=recorded_choices(events),
         phase=next((float(e.get("phase", 0.0)) for e in events if e["event"] == "steady"), 0.0),
         allow_exec=allow_exec,
+        watches_deadline=True,
     )
     for step in scenario.timeline:
         if getattr(step.fault, "where", None) and not quiet:

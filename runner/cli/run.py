@@ -118,7 +118,10 @@ def run(
         bool, typer.Option("--dry-run", help="Print the planned faults and targets without running.")
     ] = False,
     brief: Annotated[
-        bool, typer.Option("--brief", help="End the trial once all recovery expectations have held.")
+        bool,
+        typer.Option(
+            "--brief", help="End the trial once the network has recovered, and miss any later relapse."
+        ),
     ] = False,
     fail_early: Annotated[
         bool,
@@ -183,6 +186,7 @@ def run(
         blind_spots=blind_spots,
         junit=junit,
         phase=None if repeat > 1 or run_name else 0.0,  # only a gate's trials are named
+        watches_deadline=not (brief or run_name),
     )
     manifest.validate_key(sign)
     validate_targets(export, json=json)

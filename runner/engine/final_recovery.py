@@ -19,8 +19,10 @@ LATE_EVIDENCE_S = 15.0
 class FinalRecovery:
     """The judge may date a fault's end later than the live run does, and then needs more samples."""
 
-    def __init__(self, watch: LiveJudge, events: Iterable[Event]) -> None:
-        self._watch, self._events = watch, events
+    def __init__(self, watch: LiveJudge, events: Iterable[Event], *, watches_deadline: bool = False) -> None:
+        self._watch, self._events, self._watches_deadline = watch, events, watches_deadline
+        self.watch_left_s = 0.0
+        """For how much longer a recovered network was to be watched for a relapse, at the last call."""
         self._settled_at = inf
         self._next_check_at = 0.0
         self._is_decided = False
@@ -34,9 +36,11 @@ class FinalRecovery:
     def is_decided(self, now: float) -> bool:
         """Return whether watching for longer cannot give the last recovery a result. Format 1 has none."""
         status, history = self._watch.recoveries.standard_recovery(now), self._watch.history
+        is_watched = self._watches_deadline and status.has_recovered
+        self.watch_left_s = max(0.0, status.relapse_shows_by - now) if is_watched else 0.0
         if not status.is_due:
             return status.has_recovered
-        if not (status.has_recovered or status.is_missed):
+        if self.watch_left_s or not (status.has_recovered or status.is_missed):
             self._is_decided = False
             return False
         self._settled_at = min(self._settled_at, now)

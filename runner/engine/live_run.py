@@ -45,6 +45,7 @@ from runner.engine.steady_state import SteadyStateWait
 from runner.engine.stop_signals import Stop
 from runner.engine.stop_wait import awaiting_stops
 from runner.engine.triggers import Triggers
+from runner.engine.wait_notices import WaitNotices
 from runner.engine.workloads import WorkloadController
 from runner.judge.findings.share import names
 from runner.judge.live.live_judge import LiveJudge
@@ -121,12 +122,14 @@ class LiveRun:
         clock: RunClock | None = None,
         phase: float = 0.0,
         needs_all_checks: bool = False,
+        watches_deadline: bool = False,
     ) -> None:
         """Create the components; ``bring_up`` starts the network.
 
         ``lease_s`` overrides the network's default lease, and ``listener`` receives every journal event.
         ``led`` means that an external client controls the run, and ``stays`` that the network is always kept
-        afterwards. ``early`` selects when the run may end before its plan does.
+        afterwards. ``early`` selects when the run may end before its plan does. With ``watches_deadline``,
+        the last standard recovery is watched for a relapse until its deadline.
         """
         self._scenario = plan.scenario
         graces = journal_entries.startup_graces(plan.scenario.network).values()
@@ -177,7 +180,8 @@ class LiveRun:
             lambda seconds: self.driver.link.request("renew", lease=seconds),
         )
         self._early_end = EarlyEnd(early, self._scenario, self.watch, self._catch_up)
-        self._final_recovery = FinalRecovery(self.watch, self.record)
+        self._final_recovery = FinalRecovery(self.watch, self.record, watches_deadline=watches_deadline)
+        self._notices = WaitNotices(after_s=0.0)
         self._extension = StallExtension(self.watch)
         self._quiet_periods = QuietPeriods()
         self._is_quiet = False
@@ -547,7 +551,7 @@ class LiveRun:
         - A restarted node is still starting. The run waits for at most ``_start_wait_s``.
         - A liveness probe may be restarting a node. This also postpones an early end.
         - The judge needs more time to see whether the chain keeps growing.
-        - The standard recovery has no result yet.
+        - The standard recovery has no result yet, or is being watched for a relapse.
         """
         # The time since the run was due to end. It is negative before then, and while the end is unknown.
         overdue_s = -1.0 if closes_s is None else self.clock.timeline() - closes_s - restart_delay_s
@@ -556,6 +560,7 @@ class LiveRun:
             if self.is_abandoned:
                 return
             overdue_s = min(overdue_s, self._final_recovery.settled_for_s(self.clock.now()))
+            self._announce_watch(self._final_recovery.watch_left_s)
         if overdue_s >= 0:
             overdue_s -= self._extension.seconds(self.clock.now())
         awaits_starting_nodes = 0 <= overdue_s < self._start_wait_s and self.watch.awaits_start
@@ -571,6 +576,11 @@ class LiveRun:
             )
             if reason:
                 self.end(reason, "")
+
+    def _announce_watch(self, left_s: float) -> None:
+        if left_s >= 1 and self._notices.is_due("relapse", "recovered", self.clock.now()):
+            text = f"watching for a relapse until the deadline, {left_s:.0f} s left (--brief skips this)"
+            emit(self.write, ProgressEvent, text=text)
 
     def _catch_up(self) -> bool:
         """Ask the cluster first: once it owes no explanation of an exit, any that it gave is in the queue."""

@@ -95,6 +95,8 @@ class RunOptions:
     """The fraction of a sampling interval by which the timeline's start is delayed; None for a random one."""
     needs_all_checks: bool = False
     """Whether to end before the first fault if a standard check cannot judge this network."""
+    watches_deadline: bool = False
+    """Whether the last standard recovery is watched for a relapse until its deadline."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -145,6 +147,7 @@ def run_scenario(
             early=options.early,
             phase=random.SystemRandom().random() if options.phase is None else options.phase,
             needs_all_checks=options.needs_all_checks,
+            watches_deadline=options.watches_deadline,
         ) as live,
     ):
         refusal = _execute(live, directory, inputs, options)

@@ -654,6 +654,8 @@ def _verdict(
     # reader cannot infer the window's times, so report them.
     end = frame.deadline if window.phase == "after" else frame.closes
     window_s = (frame.opens - frame.zero, end - frame.zero) if frame.origin else None
+    is_last_recovery = frame.faults and frame.closes == index.closed and result.answer is Answer.HELD
+    is_brief = is_last_recovery and index.closed < frame.deadline and "narrow_excuses" in index.header
     return ExpectationVerdict(
         name=case.name,
         phase=expectation.phase,
@@ -679,6 +681,7 @@ def _verdict(
         standard=expectation.standard,
         conditions=tuple(dict.fromkeys(map(as_written, conjuncts(expectation.that)))),
         hints=hints,
+        watched_s=index.closed - frame.opens if is_brief else None,
     )
 
 

@@ -135,6 +135,10 @@ class ExpectationVerdict:
     """For how long the network failed after each of those, until the next fault began; only written if any.
     ``recovery_s`` is at least that long.
     """
+    watched_s: float | None = None
+    """For how long after its fault the last standard recovery was watched; only written if it held, and the
+    run ended before its deadline.
+    """
 
     @property
     def is_timed(self) -> bool:
@@ -369,6 +373,7 @@ class Verdict:
         for expectation in plain["expectations"]:
             _drop_if_empty(expectation, "recovery_range_s", "standard", "source", "hints", "node_versions")
             _drop_if_empty(expectation, "shared_with", "unrecovered_s")
+            _drop_if_empty(expectation, "watched_s")
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
                 if expectation[optional] in (None, []):  # a time of 0 is kept
                     del expectation[optional]

@@ -256,6 +256,7 @@ def simulated_run(
     phase: float = 0.0,
     early: str = "",
     needs_all_checks: bool = False,
+    watches_deadline: bool = False,
     **written: Any,
 ):
     """A run of a scenario with these keys, brought up."""
@@ -286,6 +287,7 @@ def simulated_run(
         phase=phase,
         early=early,
         needs_all_checks=needs_all_checks,
+        watches_deadline=watches_deadline,
     ) as live:
         live.bring_up()
         yield SimulatedRun(live, hosts, clock, journal)

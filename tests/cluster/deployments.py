@@ -6,7 +6,6 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -21,6 +20,7 @@ from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes import api_client as api
 from runner.networks.kubernetes import kubeconfig, rbac
 from runner.scenario.files import bundled_examples
+from tests.builders.brief_cli import COMMAND
 from tests.cluster import images, lifecycle
 
 if TYPE_CHECKING:
@@ -55,7 +55,7 @@ class Project:
         own = {"KUBECONFIG": "kubeconfig", "SEATRIAL_STATE": "state", "KUBECACHEDIR": "cache"}
         env = {**os.environ, **{name: str(self.folder / path) for name, path in own.items()}}
         env["PATH"] = program_lookup.path()
-        argv = [sys.executable, "-m", "runner.cli.main", *arguments]
+        argv = [*COMMAND, *arguments]
         return subprocess.Popen(
             argv, cwd=self.folder, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         )

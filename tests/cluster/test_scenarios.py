@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
+from tests.builders.brief_cli import COMMAND
 from tests.cluster.lifecycle import space_of
 
 if TYPE_CHECKING:
@@ -55,7 +56,7 @@ def begin(cluster: Cluster, network: Path, *files: Path) -> subprocess.Popen[str
     arguments = ["run", *map(str, files), "--brief", "--network", str(network)]
     arguments += ["--out", str(network.parent / "runs")]
     return subprocess.Popen(
-        [sys.executable, "-m", "runner.cli.main", *arguments],
+        [*COMMAND, *arguments],
         env={**os.environ, "KUBECONFIG": str(cluster.kubeconfig)},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -7,7 +7,6 @@ import os
 import shutil
 import signal
 import subprocess
-import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -18,12 +17,13 @@ from pathlib import Path
 import pytest
 
 from runner.networks.program_lookup import path as program_path
+from tests.builders import brief_cli
 from tests.builders.etcd_image import load_into
 from tests.dockerd import engine
 
 ROOT = Path(__file__).resolve().parents[2]
 SCENARIOS = ROOT / "scenarios" / "devnet"
-COMMAND = [sys.executable, "-m", "runner.cli.main"]
+COMMAND = brief_cli.COMMAND
 SEED = int(os.environ.get("SEATRIAL_TEST_SEED", "1"))
 """The seed of a test's first shipped scenario. It fixes the victims, which can decide the verdict."""
 

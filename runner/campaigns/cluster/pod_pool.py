@@ -395,7 +395,9 @@ def _serialize_task(task: _Task) -> str:
     )
     if loaded.scenario is None:
         raise ValueError(str(loaded.problems[0]))
-    return serialize_trial(loaded.scenario, ["--quiet", *task.arguments], uploads.pack(loaded.scenario))
+    named = ["--run-name", task.run] if task.run else []  # a named trial does not wait out its deadline
+    flags = ["--quiet", *named, *task.arguments]
+    return serialize_trial(loaded.scenario, flags, uploads.pack(loaded.scenario))
 
 
 def _not_started(task: _Task, reason: str) -> ProcessExit[Key]:

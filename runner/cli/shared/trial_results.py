@@ -50,6 +50,7 @@ class TrialOptions:
     blind_spots: bool = False
     junit: Path | None = None
     phase: float | None = 0.0
+    watches_deadline: bool = False
 
     @property
     def engine(self) -> RunOptions:

@@ -29,6 +29,8 @@ class RecoveryStatus:
     """Whether it is being checked, so that the verdict will have a result for it."""
     is_missed: bool = False
     unmet: str = ""
+    relapse_shows_by: float = -inf
+    """The time by which a relapse that begins just before the deadline has become visible."""
 
 
 class Recoveries:
@@ -94,7 +96,8 @@ class Recoveries:
         unmet = "" if recovery.last.answer is Answer.HELD else recovery.last.reason
         if has_recovered and self.awaited:
             return RecoveryStatus(False, True, unmet=self.awaited)
-        return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet)
+        shows_by = recovery.deadline + self._run.history.hold_s()
+        return RecoveryStatus(has_recovered, True, is_closed and not has_recovered, unmet, shows_by)
 
     def _has_outlasted_hold(self, recovery: LiveRecovery) -> bool:
         """A halt shows only after the stall time, so it takes a later block to rule out one in the hold."""

@@ -12,6 +12,7 @@ from runner.scenario.checks.standard_checks import standard_checks
 from runner.scenario.checks.waivers import conditions
 from runner.scenario.model import Expectation, Named, Scenario
 
+RELAPSE = "'seatrial run' watches the last recovery until that deadline, unless it is --brief"
 FINAL_STOP = "at the end, one node of each version that no step has stopped gracefully is stopped"
 
 
@@ -29,6 +30,8 @@ def lines(scenario: Scenario) -> Iterator[str]:
         yield f"{one.name} ({when.get(one.phase, 'always')}): {', '.join(map(_describe, conditions(one)))}"
     is_declared = scenario.recovery or scenario.network.recovery
     yield f"recovery deadline: {checks.deadline}" + ("" if is_declared else "; slow blocks lengthen it")
+    if any(one.phase == "after" for one in checks.expectations):
+        yield RELAPSE
     if "graceful_stop" in scenario.standard and is_disposable(scenario.network):
         yield FINAL_STOP
     for waiver in checks.waivers:

@@ -98,11 +98,11 @@ def _has_plain_names(row: Record) -> bool:
 
 def _recovery(rows: Sequence[Record], fault_count: int, *, is_brief: bool) -> str:
     slowest = max(rows, key=lambda row: row.get("recovery_s") or 0.0)
-    figure = f"in {format_recovered(slowest)} (limit {format_limit(slowest['within_s'])})"
+    limit = f"limit {format_limit(slowest['within_s'])}"
+    limit += "".join(f", watched for only {row['watched_s']:.0f} s" for row in rows if row.get("watched_s"))
+    figure = f"in {format_recovered(slowest)} ({limit})"
     if slowest.get("recovery_s") in slowest.get("unrecovered_s", {}).values():
-        figure = (
-            f"in over {format_duration(slowest['recovery_s'])} (limit {format_limit(slowest['within_s'])})"
-        )
+        figure = f"in over {format_duration(slowest['recovery_s'])} ({limit})"
     sharing = sum(len(row["shared_with"]) + 1 for row in rows if row.get("shared_with"))
     steps = {row.get("of") for row in rows}
     if len(steps) > 1:

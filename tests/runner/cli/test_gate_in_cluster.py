@@ -163,7 +163,8 @@ def test_trials_run_in_pods_and_their_folders_are_downloaded(run):
     runs = {r.run for r in scheduler.results}
     assert len(runs) == 4, "runs of one name in several pods are kept apart"
     assert all((scheduler._folder.trials / r / "verdict.json").exists() for r in runs)
-    assert scheduler.results[0].reasons == ("--quiet --allow-exec --fail-early",)
+    first = scheduler.results[0]
+    assert first.reasons == (f"--quiet --run-name {first.run} --allow-exec --fail-early",)
 
 
 def test_running_trials_are_stopped_gracefully_once_the_decision_is_certain(run):

@@ -1,17 +1,19 @@
 """In format 2, the recovery paces the timeline and ends the run."""
 
+from math import inf
 from types import SimpleNamespace
 
 import pytest
 
 from runner.engine.stall_extension import StallExtension
+from runner.judge.judge import judge
 from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from tests.builders.simulated_engine import simulated_run
 
 pytestmark = pytest.mark.long
 
 SPLITS = [{"for": "4s", "partition": "halves", "name": name} for name in ("first", "second")]
-DEADLINE_S = 40
+DEADLINE_S, FIRST_HEAL = 40, 9.1
 WAIVER = {"check": "agree", "fact": "state", "reason": "the simulated nodes have none"}
 SCENARIO = {"seatrial": 2, "recovery": f"{DEADLINE_S}s", "timeline": SPLITS, "waive": WAIVER}
 
@@ -35,6 +37,29 @@ def test_a_step_follows_the_recovery_and_nothing_waits_for_the_deadline(monkeypa
     (_, healed, second, last_heal, *_), end = run_with_silence(monkeypatch, tmp_path, silent_s)
     assert silent_s + RECOVERY_HOLD_S <= second - healed < silent_s + 2 * RECOVERY_HOLD_S
     assert RECOVERY_HOLD_S <= end - last_heal < DEADLINE_S / 2
+
+
+@pytest.mark.parametrize(("halts_s", "answer"), [(15, "violated"), (39, "violated"), (inf, "held")])
+def test_the_last_recovery_is_watched_until_its_deadline(monkeypatch, tmp_path, halts_s, answer):
+    monkeypatch.setitem(SCENARIO, "timeline", SPLITS[:1])
+    with simulated_run(monkeypatch, tmp_path, watches_deadline=True, **SCENARIO) as run:
+        run.hosts.halts_at = FIRST_HEAL + halts_s
+        run.end()
+        assert run.when("model")[1] == pytest.approx(FIRST_HEAL, abs=0.5)
+        assert run.when("end")[0] < FIRST_HEAL + DEADLINE_S + 30
+        result = recovery_of(run)
+        assert (result.verdict, result.watched_s) == (answer, None)
+
+
+def test_a_brief_verdict_says_how_long_it_watched(monkeypatch, tmp_path):
+    with simulated_run(monkeypatch, tmp_path, **SCENARIO) as run:
+        run.end()
+        assert RECOVERY_HOLD_S <= recovery_of(run).watched_s < DEADLINE_S / 2
+
+
+def recovery_of(run):
+    results = judge(run.live.scenario_to_judge, run.live.record, only_recovery=True).expectations
+    return results[-1]
 
 
 def test_no_step_follows_a_missed_deadline(monkeypatch, tmp_path):

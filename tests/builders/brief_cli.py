@@ -1,0 +1,20 @@
+"""The command line, with trials that end once their network has recovered instead of at its deadline.
+
+``--brief`` would also end them at the first violation, and cut their own ``after`` windows short.
+"""
+
+import sys
+
+COMMAND = [sys.executable, "-m", "tests.builders.brief_cli"]
+
+if __name__ == "__main__":
+    from runner.cli.main import main
+
+    if {"run", "replay"}.intersection(sys.argv[1:2]):
+        from dataclasses import replace
+
+        from runner.cli.shared.trial_results import TrialOptions
+
+        as_given = TrialOptions.engine.fget
+        TrialOptions.engine = property(lambda options: replace(as_given(options), watches_deadline=False))
+    main()
