@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json as jsonlib
 from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
@@ -138,6 +139,8 @@ def run(
     export: Export = [],  # noqa: B006
     events: Annotated[int | None, typer.Option("--events", hidden=True)] = None,
     run_name: Annotated[str, typer.Option("--run-name", hidden=True)] = "",
+    needs_all_checks: Annotated[bool, typer.Option("--needs-all-checks", hidden=True)] = False,
+    gate_needs: Annotated[str, typer.Option("--gate-needs", hidden=True)] = "null",
     allow_exec: AllowExec = False,
     keep_failed: KeepFailed = False,
     in_cluster: Annotated[
@@ -185,6 +188,8 @@ def run(
         keep_failed=keep_failed,
         blind_spots=blind_spots,
         junit=junit,
+        needs_all_checks=needs_all_checks,
+        gate_needs=jsonlib.loads(gate_needs),
         phase=None if repeat > 1 or run_name else 0.0,  # only a gate's trials are named
         watches_deadline=not (brief or run_name),
     )

@@ -25,6 +25,7 @@ from runner.engine.control.state import RunControl
 from runner.engine.early_end import EarlyEnd, EarlyEndMode
 from runner.engine.end_time import closes_at
 from runner.engine.final_recovery import FinalRecovery
+from runner.engine.gate_check import GateCheck, GateNeeds
 from runner.engine.genesis import Genesis
 from runner.engine.healing import heal
 from runner.engine.journal_recorder import JournalRecorder
@@ -123,6 +124,7 @@ class LiveRun:
         phase: float = 0.0,
         needs_all_checks: bool = False,
         watches_deadline: bool = False,
+        gate_needs: GateNeeds | None = None,
     ) -> None:
         """Create the components; ``bring_up`` starts the network.
 
@@ -172,7 +174,7 @@ class LiveRun:
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
         self._steady_state = SteadyStateWait(self, phase * self.observation.sampling_interval_s, TICK_S)
-        self._phase, self._needs_all_checks = phase, needs_all_checks
+        self._phase, self._gate_check = phase, GateCheck(gate_needs, needs_all_checks=needs_all_checks)
         self.activities = Activities(self, self._scenario, log, self._events.put)
         self.lease = LeaseRenewal(
             lease_s if lease_s is not None else lease_of(self._scenario.network),
@@ -252,6 +254,9 @@ class LiveRun:
         self._plan = replace(self._plan, nodes=tuple(self.driver.nodes))
         self._create_scheduler()
         self.lease.renew()
+        if ending := self._gate_check.on_hosts(self._plan, self.driver.link.capabilities):
+            self.end("abort", *ending)
+            return
         check_hosts(self._plan, self.scheduler, self.driver.link)
         self.scheduler.apply_baseline()
         try:
@@ -503,10 +508,8 @@ class LiveRun:
                 return
         self.clock.zero = now
         emit(self.write, SteadyEvent, **event)
-        if self._needs_all_checks and (obstacles := self.watch.obstacles()):
-            self.end(
-                "abort", "; also, ".join(obstacles), "unjudgeable", "change the network file as described"
-            )
+        if ending := self._gate_check.on_steady_state(self.watch):
+            self.end("abort", *ending)
             return
         self._plan = awaiting_stops(self._plan)
         self.scheduler.set_plan(awaiting_stops(self.scheduler.plan))
@@ -797,6 +800,7 @@ class LiveRun:
             detail=detail,
             cause=self._cause,
             remedy=self._remedy,
+            gaps=self._gate_check.to_json(),
             kept=kept,
             over=round(self._observed_until, 6),
         )

@@ -20,6 +20,7 @@ from faults.fault import Chosen
 from runner.engine.early_end import EarlyEndMode
 from runner.engine.exec_policy import exec_problems
 from runner.engine.final_stop import stop_each_version
+from runner.engine.gate_check import GateNeeds
 from runner.engine.input_hashes import InputHashes
 from runner.engine.live_run import LiveRun
 from runner.engine.preflight import PreflightError
@@ -97,6 +98,8 @@ class RunOptions:
     """Whether to end before the first fault if a standard check cannot judge this network."""
     watches_deadline: bool = False
     """Whether the last standard recovery is watched for a relapse until its deadline."""
+    gate_needs: GateNeeds | None = None
+    """In a candidate's gate, what the whole gate needs. A gap ends the run before its first fault."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -148,6 +151,7 @@ def run_scenario(
             phase=random.SystemRandom().random() if options.phase is None else options.phase,
             needs_all_checks=options.needs_all_checks,
             watches_deadline=options.watches_deadline,
+            gate_needs=options.gate_needs,
         ) as live,
     ):
         refusal = _execute(live, directory, inputs, options)

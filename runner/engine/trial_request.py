@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
@@ -41,7 +42,7 @@ class TrialRequest:
 
 
 def flags_of(options: RunOptions, *, verbose: bool = False) -> list[str]:
-    """Return options as flags of ``seatrial run``, which a pod's image of any release understands."""
+    """Return options as flags of ``seatrial run``. An image that is too old for one refuses the trial."""
     switches = {
         "--allow-exec": options.allow_exec,
         "--keep-failed": options.keep_failed,
@@ -49,12 +50,15 @@ def flags_of(options: RunOptions, *, verbose: bool = False) -> list[str]:
         "--fail-early": options.early == "violated",
         "--undisturbed": options.undisturbed,
         "--blind-spots": options.blind_spots,
+        "--needs-all-checks": options.needs_all_checks,
         "--verbose": verbose,
     }
     flags = [flag for flag, is_set in switches.items() if is_set]
     for flag, seconds in (("--timeout", options.timeout_s), ("--lease", options.lease_s)):
         if seconds is not None:
             flags += [flag, f"{seconds:.3f}s"]
+    if options.gate_needs is not None:
+        flags += ["--gate-needs", json.dumps(options.gate_needs)]
     if options.seed is not None:
         flags += ["--seed", str(options.seed)]
     return flags

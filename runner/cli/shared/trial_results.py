@@ -51,6 +51,8 @@ class TrialOptions:
     junit: Path | None = None
     phase: float | None = 0.0
     watches_deadline: bool = False
+    needs_all_checks: bool = False
+    gate_needs: Any = None
 
     @property
     def engine(self) -> RunOptions:

@@ -202,7 +202,9 @@ class HealedEvent(Stamped):
     left: Sequence[str]
 
 
-EndCause = Literal["", "node_exited", "node_not_ready", "not_created", "never_steady", "unjudgeable"]
+EndCause = Literal[
+    "", "node_exited", "node_not_ready", "not_created", "never_steady", "unjudgeable", "unsupported"
+]
 """What ended a run before its first fault; empty for any other end."""
 
 
@@ -214,6 +216,7 @@ class EndEvent(Stamped):
     detail: str
     cause: NotRequired[EndCause]
     remedy: NotRequired[str]
+    gaps: NotRequired[Sequence[Mapping[str, Any]]]
     kept: bool
     over: float
 

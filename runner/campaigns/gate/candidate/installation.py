@@ -31,7 +31,6 @@ from runner.scenario.observers.observe import protocols_of
 from runner.scenario.standard.voting_power import power_facts
 from runner.scenario.timeline.steps import STEP_KEYS
 
-ASSUMED_QUORUM = "2/3"
 F_IS_ZERO = "the quorum needs every validator, so f is 0"
 F_IS_ZERO_IF_EQUAL = "f is 0 if the validators have equal power; if they do not, declare 'stake'"
 _ON_LINKS = {"partition", "isolate", "link"}
@@ -60,8 +59,8 @@ def on_candidate(
         ADAPTATIONS[name](draft)
     if draft.candidate.versions:
         _install(draft, has_upgrade=has_upgrade)
-    if not draft.network.has_quorum:  # otherwise no quorum would owe any service during a fault
-        draft.sets["network.quorum"] = ASSUMED_QUORUM
+    if not draft.network.has_quorum and draft.implied_quorum:
+        draft.sets["network.quorum"] = draft.implied_quorum
     for number, load in enumerate(base.workload):
         if load.send.signs and load.contracts is None:
             draft.set_workload(number, "contracts", True)
