@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -125,6 +126,7 @@ def load_gate(
     from runner.campaigns.gate.gate_file import read_gate
     from runner.engine.exec_policy import exec_problems
     from runner.networks import drivers
+    from runner.scenario.document.secrets import conceal_params
 
     with campaign_errors():
         loaded_gate = read_gate(
@@ -140,15 +142,28 @@ def load_gate(
         planning_errors, _warnings = plan_problems(Path(scenario.file), scenario)
         problems += planning_errors
     refuse(problems)
+    for scenario in loaded_gate.scenarios.values():
+        require_secrets(scenario)
     print_notes(f"{label or file}: warning: {warning}" for warning in loaded_gate.warnings)
-    return loaded_gate
+    assert loaded_gate.gate is not None
+    # A gate stores and prints its own ``params``. Its trials use those of their series.
+    gate = replace(loaded_gate.gate, params=conceal_params(loaded_gate.gate.params))
+    return replace(loaded_gate, gate=gate)
 
 
-def stored_scenario(folder: Path, *, allow_exec: bool | None = None) -> Scenario:
-    """Load the resolved scenario stored in a run directory."""
+def require_secrets(scenario: Scenario, command: Sequence[str] = ()) -> None:
+    """Raise InputError if the scenario has placeholders without values, which ``command`` needs."""
+    from runner.redaction import placeholders
+
+    if labels := placeholders.missing(scenario.secrets):
+        raise InputError(placeholders.request(labels, command))
+
+
+def stored_scenario(folder: Path, *, allow_exec: bool | None = None, params: Sequence[str] = ()) -> Scenario:
+    """Load the resolved scenario stored in a run directory. ``params`` can supply its secrets."""
     from runner.records.run_directory import RunDirectory
 
-    return load([RunDirectory(folder).scenario], allow_exec=allow_exec)[0]
+    return load([RunDirectory(folder).scenario], allow_exec=allow_exec, params=params)[0]
 
 
 def print_notes(lines: Iterable[str]) -> None:
@@ -181,8 +196,6 @@ def sweep_problems(
     survey: Discovery | None = None,
 ) -> list[Problem]:
     """Load and plan a scenario with the values of a sweep. Each problem names values that cause it."""
-    from dataclasses import replace
-
     from runner.scenario import load
     from runner.scenario.document.sweep import cells_to_check
 
@@ -212,7 +225,7 @@ def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
             raise InputError(f"{option} {text}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
         previous_value = pairs.pop(name, value)  # removing it moves a repeated name to the end
         if previous_value != value:
-            note(f"{option} {name} is given more than once: using '{value}'")
+            note(f"{option} {name} is given more than once: using the last value")
         pairs[name] = value
     return pairs
 

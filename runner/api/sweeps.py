@@ -56,10 +56,12 @@ def sweep(
             definition = _new_sweep(path, values, times or 5, budget, seed, params, overrides, session)
             definition = replace(definition, brief=brief)
             path = session.create_folder(definition.gate().name)
-        elif any((values, budget, seed is not None, session.network, params, overrides, brief)):
+        elif any((values, budget, seed is not None, session.network, overrides, brief)):
             raise InputError(f"{path}: a resumed sweep keeps its original settings: only --times can change")
         else:
             definition, earlier_results = sweep_setup.load_resumed(path, times)
+            given = loading.parse_pairs("--param", arguments.assignments("params", params))
+            definition = sweep_setup.with_secrets(definition, given, path, allow_exec=session.allow_exec)
     gate = definition.gate()
     folder = SweepFolder(path, definition)
     jobs = session.parallel((series.name, scenario_of(series)) for series in gate.series)

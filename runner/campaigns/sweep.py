@@ -10,7 +10,7 @@ import json
 import math
 import random
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +24,7 @@ from runner.campaigns.model import Gate, Result, Rules, Series
 from runner.input_files import read_json
 from runner.limits import MAX_TRIALS
 from runner.records.run_directory import RunDirectory
+from runner.scenario.document.secrets import conceal_params, conceal_sets
 
 SCHEMA = 0
 FILE = "sweep.json"
@@ -125,9 +126,12 @@ class SweepFolder(GateFolder):
 
         ``gate`` and ``decision`` are unused: only a gate's folder, which has the same method, stores them.
         """
+        sweep = self._sweep
         data = {
             "schema": SCHEMA,
-            "sweep": asdict(self._sweep),
+            "sweep": asdict(
+                replace(sweep, params=conceal_params(sweep.params), sets=conceal_sets(sweep.sets))
+            ),
             "over": is_over,
             "trials": [records.to_json(r) for r in results],
         }

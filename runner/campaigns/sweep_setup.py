@@ -15,7 +15,10 @@ from runner.campaigns.model import Gate, Result
 from runner.campaigns.resume import changes
 from runner.campaigns.sweep import Sweep, read
 from runner.limits import MAX_TRIALS
+from runner.redaction import placeholders
 from runner.reports.formatting import count
+from runner.scenario.document.secrets import conceal_params, file_hash, resupplied
+from runner.scenario.loader import load
 from runner.scenario.model import Scenario
 from runner.scenario.problems import nearest_or_all
 
@@ -39,7 +42,13 @@ def swept_values(
         raise SetupError(
             f"{file}: no values to sweep: pass --sweep NAME=VALUE,VALUE or add 'sweep' to the file"
         )
-    return {name: list(dict.fromkeys(values)) for name, values in values_by_name.items()}
+    return {
+        name: [
+            conceal_params({name: value}, suffix=str(number))[name]
+            for number, value in enumerate(dict.fromkeys(values), 1)
+        ]
+        for name, values in values_by_name.items()
+    }
 
 
 def check_size(sweep: Sweep, *, has_budget: bool) -> None:
@@ -63,7 +72,8 @@ def load_resumed(folder: Path, times: int | None) -> tuple[Sweep, tuple[Result, 
 
     try:
         sweep, results = read(folder)
-        if hashlib.sha256(input_files.read_bytes(Path(sweep.file))).hexdigest() != sweep.sha256:
+        content = input_files.read_bytes(Path(sweep.file))
+        if sweep.sha256 not in (file_hash(content), hashlib.sha256(content).hexdigest()):
             raise SetupError(f"{sweep.file} has changed since the sweep started; start a new sweep")
     except GateFolderError as error:
         raise SetupError(str(error)) from error
@@ -77,6 +87,18 @@ def load_resumed(folder: Path, times: int | None) -> tuple[Sweep, tuple[Result, 
             f"--times {times}: the sweep's combinations would change at the limit of {MAX_TRIALS:,} trials"
         )
     return resumed, results
+
+
+def with_secrets(sweep: Sweep, given: Mapping[str, str], folder: Path, *, allow_exec: bool) -> Sweep:
+    """Return a resumed sweep with the secrets that it did not store. ``given`` can change nothing else."""
+    load(Path(sweep.file), network=sweep.network or None, params=sweep.params)  # the files' own secrets
+    params, changed = resupplied(sweep.params, given, [sweep.sets, sweep.values])
+    if changed:
+        raise SetupError(f"{folder}: a resumed sweep keeps its original settings: only --times can change")
+    if labels := placeholders.unknown_in([params, sweep.sets, sweep.values]):
+        command = ["seatrial", "sweep", str(folder), *["--allow-exec"] * allow_exec]
+        raise SetupError(placeholders.request(labels, command))
+    return replace(sweep, params=params)
 
 
 def require_same_inputs(gate: Gate, folder: Path, listed: tuple[Result, ...]) -> None:

@@ -31,6 +31,8 @@ from runner.engine.trial_request import CHILD, TrialRequest, flags_of
 from runner.exporters.event_pipe import EventPipeReader
 from runner.exporters.exporter import RUN_KEY, Event
 from runner.records.exit_codes import ABORTED, BAD_INPUT, HELD, VIOLATED
+from runner.redaction import placeholders
+from runner.scenario.document.secrets import conceal_params, conceal_sets
 
 if TYPE_CHECKING:
     from runner.campaigns.auto_jobs import AutoJobs
@@ -233,9 +235,9 @@ class Processes(Generic[Key]):
         argv = ["run", series.file, "--json", "--quiet", "--out", str(out), *words]
         argv += ["--run-name", run] if run else []
         argv += ["--network", series.network] if series.network else []
-        for name, value in series.params.items():
+        for name, value in conceal_params(series.params).items():
             argv += ["--param", f"{name}={value}"]
-        for path, setting in series.sets.items():
+        for path, setting in conceal_sets(series.sets).items():
             argv += ["--set", f"{path}={setting}"]
         self.start_trial(trial, seatrial(*argv))
 
@@ -366,7 +368,7 @@ def _spawn(
         stdin=stdin,
         stdout=stdout,
         stderr=err,
-        env={**os.environ, LEADER: str(os.getpid())},
+        env={**os.environ, **placeholders.environment(), LEADER: str(os.getpid())},
         start_new_session=True,
         pass_fds=(events.write_fd, *inherited_fds) if events else inherited_fds,
     )

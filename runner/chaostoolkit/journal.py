@@ -20,13 +20,12 @@ from __future__ import annotations
 
 import platform
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
 from runner.chaostoolkit.translation.exporter import PROVED, TOLERANCE, export, seatrial_activity
 from runner.records.exit_codes import ABORTED, NOT_HEALED
-from runner.scenario.document.chaostoolkit_settings import without_secrets
 from runner.scenario.model import Scenario
 
 FORMAT = "1.44.0"
@@ -37,7 +36,7 @@ def journal(
     scenario: Scenario, events: Sequence[Mapping[str, Any]], verdict: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Build the journal from a run's events and the content of its ``verdict.json``."""
-    experiment = export(replace(scenario, resolved=without_secrets(scenario.resolved))).experiment
+    experiment = export(scenario).experiment
     clock = _Clock.of(events)
     faults = verdict.get("faults", ())
     # ``zero`` is the time at which the steady state was reached and the timeline started.

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from runner.engine.clock import RunClock
+from runner.redaction.placeholders import reveal
 
 MODULE = "runner.chaostoolkit.activities"
 _ROOT = str(Path(__file__).parents[2])
@@ -141,7 +142,7 @@ class ActivityProcess:
             self._queue_event({"event": "beside", "answer": reply})
         else:
             request = {"do": action, "id": request_id, **fields}
-            self._requests.put(json.dumps(request).encode() + b"\n")
+            self._requests.put(json.dumps(reveal(request)).encode() + b"\n")
 
     def cancel_all(self) -> None:
         """Cancel all running activities; each replies with ``status: unfinished``."""

@@ -10,9 +10,10 @@ from typing import Any
 
 from runner import input_files
 from runner.networks.node_files import readable_path
+from runner.networks.secret_fields import source_of
 from runner.networks.tls import TlsUnavailable, resolve_tls
 from runner.redaction import register
-from runner.scenario.model import Observe, Scenario
+from runner.scenario.model import Network, Observe, Scenario
 from runner.scenario.observers.observe import queries_of
 from runner.scenario.observers.observe_fields import HEADER_VALUE
 from runner.scenario.timeline.request_steps import step_queries
@@ -67,7 +68,21 @@ def preload(scenario: Scenario) -> list[str]:
                 problems.append(str(error))
     for query in queries:
         problems += _preload_query(query, folder)
+    for name in _node_variables(scenario.network):
+        register(os.environ.get(name, "").strip())
+        if name not in os.environ:
+            problems.append(f"the network needs the environment variable {name}, which is not set")
     return list(dict.fromkeys(problems))
+
+
+def _node_variables(network: Network) -> list[str]:
+    """Return the environment variables from which nodes and set-up steps take secrets."""
+    arguments = [argument for step in network.setup for argument in step.run or ()]
+    for group in network.groups:
+        arguments += [*group.run, *group.env.values()]
+        for version in group.versions.values():
+            arguments += [*version.run, *version.env.values()]
+    return [source["env"] for source in map(source_of, arguments) if "env" in source]
 
 
 def _preload_query(query: Observe, folder: Path) -> list[str]:

@@ -16,13 +16,14 @@ import time
 from collections.abc import Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar
 
 from faults.agent.host.state_folder import owner_label
 from faults.agent.undo import start_ticks
 from faults.fault import NodeInfo
-from runner.networks import command_variables, fingerprints
+from runner.networks import command_variables, fingerprints, node_secrets
 from runner.networks.agents import state_directories
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.host_requests import MAX_CONCURRENT_REQUESTS
@@ -254,9 +255,11 @@ class FoundDriver(abc.ABC):
         if group.addresses:
             description["addresses"] = [self._put(address, node.name) for address in group.addresses]
         if group.run:
-            description["run"] = [self._put(argument, node.name) for argument in group.run]
+            substitute = partial(self._put, name=node.name)
+            description["run"] = [node_secrets.expand(word, substitute, self._base) for word in group.run]
             description["env"] = {
-                variable: self._put(value, node.name) for variable, value in group.env.items()
+                variable: node_secrets.expand(value, substitute, self._base)
+                for variable, value in group.env.items()
             }
             description["cwd"] = str(self._base.resolve())
         for key, path in (("data", self.data_of(node.name)), ("log", self.log_of(node.name))):

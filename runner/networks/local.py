@@ -15,6 +15,7 @@ import sys
 from collections import ChainMap
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, ClassVar
 
@@ -23,7 +24,7 @@ from faults.fault import ChoiceError, NodeInfo, Pool
 from faults.fields import Targets
 from faults.select import select
 from runner import input_files
-from runner.networks import command_variables, fingerprints, program_lookup, topology
+from runner.networks import command_variables, fingerprints, node_secrets, program_lookup, topology
 from runner.networks.agents import state_directories
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import AgentLink, LinkError, OnEvent
@@ -279,7 +280,11 @@ class LocalDriver:
         """Return a node's command, with its variables expanded."""
         group = group_of(self.network, node.name)
         all_nodes = self._variables()
-        return command_variables.substitute_all(group.run, all_nodes[node.name], all_nodes)
+        return [self._expand(argument, node, all_nodes) for argument in group.run]
+
+    def _expand(self, argument: str, node: NodeInfo, all_nodes: Mapping[str, Mapping[str, str]]) -> str:
+        substitute = partial(command_variables.substitute, values=all_nodes[node.name], others=all_nodes)
+        return node_secrets.expand(argument, substitute, self._base)
 
     def _described(self, node: NodeInfo, argv: Sequence[str]) -> dict[str, Any]:
         """Describe a node for the agent. ``argv`` is its command, or empty while it is not yet known.
@@ -318,10 +323,7 @@ class LocalDriver:
     def _expanded_env(self, node: NodeInfo, group: Group) -> dict[str, str]:
         """Return the group's environment variables, with the node's values substituted into them."""
         all_nodes = self._variables()
-        return {
-            variable: command_variables.substitute(value, all_nodes[node.name], all_nodes)
-            for variable, value in group.env.items()
-        }
+        return {variable: self._expand(value, node, all_nodes) for variable, value in group.env.items()}
 
     def _disk_spec(self, name: str) -> dict[str, Any] | None:
         """Describe the node's dedicated file system; None unless a disk fault targets the node."""
@@ -334,10 +336,9 @@ class LocalDriver:
         versions: dict[str, dict[str, Any]] = {}
         for name, version in group.versions.items():
             versions[name] = {
-                "run": command_variables.substitute_all(version.run, all_nodes[node.name], all_nodes),
+                "run": [self._expand(argument, node, all_nodes) for argument in version.run],
                 "env": {
-                    variable: command_variables.substitute(value, all_nodes[node.name], all_nodes)
-                    for variable, value in version.env.items()
+                    variable: self._expand(value, node, all_nodes) for variable, value in version.env.items()
                 },
             }
             if group.use == "devnet":

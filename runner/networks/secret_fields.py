@@ -35,9 +35,8 @@ def _as_reference(value: Any) -> Any:
     raise ValueError("a secret needs exactly one source: write {env: NAME} or {file: PATH}")
 
 
-SecretArgument = Annotated[
-    str, BeforeValidator(_as_reference, json_schema_input_type=str | float | bool | SecretFields)
-]
+OR_SECRET = BeforeValidator(_as_reference, json_schema_input_type=str | float | bool | SecretFields)
+SecretArgument = Annotated[str, OR_SECRET]
 """An argument or a variable's value, or a secret. ``{env: NAME}`` becomes the text ``<env:NAME>``."""
 _REFERENCE = re.compile(r"<(env|file):(.+)>", re.DOTALL)
 

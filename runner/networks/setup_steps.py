@@ -9,17 +9,18 @@ import shutil
 import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from faults.agent.data_folder import copy
 from faults.fields import Targets, has_selector
-from runner.networks import command_variables
+from runner.networks import command_variables, node_secrets
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Meanwhile, NetworkError, Report, nothing
 from runner.networks.description import Network, Setup
-from runner.redaction import redact
+from runner.redaction import names, redact, register
 
 COMMAND_TIMEOUT_S = 120.0
 """The default command timeout."""
@@ -133,10 +134,12 @@ class SetupRunner:
                 )
                 _copy(self._base / source, Path(target))
                 continue
-            output = self._command(
-                step, name, command_variables.substitute_all(step.run or (), values, all_values), meanwhile
-            )
+            substitute = partial(command_variables.substitute, values=values, others=all_values)
+            argv = [node_secrets.expand(argument, substitute, self._base) for argument in step.run or ()]
+            output = self._command(step, name, argv, meanwhile)
             if step.save:
+                if names.is_secret_name(step.save):
+                    register(output)
                 saved_variables = self._variables_by_node[name] if name else self._shared_variables
                 saved_variables[step.save] = output
 
@@ -149,7 +152,7 @@ class SetupRunner:
         limit_s = COMMAND_TIMEOUT_S if step.within is None else step.within.seconds(self._network.units)
         log = self._run_folder / "logs" / "setup.log"
         deadline = time.monotonic() + limit_s
-        command = f"set-up command '{' '.join(argv)}'" + (f" of {name}" if name else "")
+        command = f"set-up command '{redact(' '.join(argv))}'" + (f" of {name}" if name else "")
         failure = ""
         while True:
             left_s = max(PAUSE_S, deadline - time.monotonic())

@@ -63,6 +63,11 @@ def missing(secrets: Mapping[str, str | None]) -> list[str]:
     return [label for label, value in secrets.items() if value is None]
 
 
+def unknown_in(data: Any) -> list[str]:
+    """Return the labels of the placeholders in ``data`` for which this process has no value."""
+    return [label for label in labels_in(data) if value_of(label) is None]
+
+
 def request(labels: Iterable[str], command: Sequence[str] = ()) -> str:
     """Return the message that asks for secrets again, ending with the ``command`` that needs them."""
     labels = list(labels)

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 
 from faults.fault import NodeInfo
 from runner.networks.base import Missing
-from runner.scenario.document import overrides, parameters, yaml_parser
+from runner.scenario.document import overrides, parameters, secrets, yaml_parser
 from runner.scenario.document.chaostoolkit_settings import is_toolkit_syntax
 from runner.scenario.document.corrections import root_causes
 from runner.scenario.document.guesses import rewrites
@@ -63,6 +63,7 @@ def load(
     as ``Scenario.resolved``. ``sets`` are ``PATH=VALUE`` overrides. ``params`` maps parameters to their
     values as text. ``network`` is a file that replaces the network. For text input, ``file`` gives the name
     shown in problems and the base of relative paths.
+    Secrets are replaced by placeholders; see ``Scenario.secrets``.
 
     ``survey`` (``runner.networks.drivers.survey``) discovers the nodes of a network that only has selectors;
     the scenario is then validated again with those nodes. Without it, the nodes remain unknown (see
@@ -83,21 +84,25 @@ def load(
         sets=sets,
         network=str(network) if network is not None else None,
     )
+    params, secret_values = secrets.conceal(assembled, params or {})
     origin = _pop_origin(assembled)
-    sha256 = hashlib.sha256(raw).hexdigest()
+    # Only a file with secrets is parsed again.
+    sha256 = secrets.file_hash(raw) if secret_values else hashlib.sha256(raw).hexdigest()
     notes: list[str] = []
-    scenario, errors = _check(assembled, params or {}, origin, sha256, notes=notes, allow_exec=allow_exec)
+    scenario, errors = _check(assembled, params, origin, sha256, notes=notes, allow_exec=allow_exec)
     if scenario is not None and not scenario.network.surveyed and survey is not None:
         try:
             discovered = survey(scenario.network, folder=scenario.folder)
         except Missing as missing:
             errors = [_missing_node_problem(missing, assembled)]
         else:
-            scenario, errors = _check(assembled, params or {}, origin, sha256, discovered)
+            scenario, errors = _check(assembled, params, origin, sha256, discovered)
     if not is_data and document.data is None and not errors:
         errors = [Problem(shown_as, 1, 1, "the file is empty: a scenario begins with 'seatrial: 2'")]
     ordered = sort_problems(errors, shown_as)
-    return Loaded(None if ordered else scenario, ordered, notes)
+    if scenario is None or ordered:
+        return Loaded(None, ordered, notes)
+    return Loaded(replace(scenario, secrets=secret_values), ordered, notes)
 
 
 def _missing_node_problem(missing: Missing, assembly: overrides.Assembly) -> Problem:

@@ -45,9 +45,16 @@ HEARTBEAT_S = 10.0
 """Keep-alive interval during a trial; idle connections are dropped after a few minutes."""
 
 
-def encode_trial(scenario: str, options: Sequence[str], files: bytes = b"") -> str:
-    """Encode a trial, with a tar archive of its ``files``, as gzipped JSON in base64."""
-    trial = {"scenario": scenario, "options": list(options), "files": base64.b64encode(files).decode()}
+def encode_trial(
+    scenario: str, options: Sequence[str], files: bytes = b"", secrets: Mapping[str, str] | None = None
+) -> str:
+    """Encode a trial as gzipped JSON in base64. ``files`` is a tar archive, and ``secrets`` are variables."""
+    trial = {
+        "scenario": scenario,
+        "options": list(options),
+        "files": base64.b64encode(files).decode(),
+        **({"secrets": secrets} if secrets else {}),
+    }
     # A trial without files should fit into an environment variable. With files, speed matters more.
     compressed = gzip.compress(json.dumps(trial).encode(), compresslevel=1 if files else 9)
     return base64.b64encode(compressed).decode()
@@ -100,7 +107,8 @@ def _decode_trial(text: str | bytes) -> Mapping[str, object]:
 
 
 def _command(trial: Mapping[str, object]) -> list[str]:
-    """Write the trial's scenario file and return the command that runs it."""
+    """Write the trial's scenario file, export its secrets, and return the command that runs it."""
+    os.environ.update(trial.get("secrets", {}))  # type: ignore[call-overload]
     HOME.mkdir(parents=True, exist_ok=True)
     file = HOME / "scenario.yaml"
     file.write_text(str(trial["scenario"]), encoding="utf-8")

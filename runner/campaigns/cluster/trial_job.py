@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from runner.campaigns.cluster import pod_entrypoint, uploads
 from runner.campaigns.errors import SetupError
+from runner.redaction import placeholders
 
 if TYPE_CHECKING:
     from runner.networks.deploy.config import Deploy
@@ -58,7 +59,8 @@ def submit(
     image = image or default_image(network.place, options)
     files = uploads.pack(scenario)
     trial = serialize_trial(scenario, words, files)
-    is_inline = not files and len(trial) <= MAX_TRIAL_BYTES  # files may hold keys: keep them out of the spec
+    # Files may hold keys. Like secrets, they must stay out of the pod's spec.
+    is_inline = not (files or scenario.secrets) and len(trial) <= MAX_TRIAL_BYTES
     cluster = Cluster(str(network.place.get("context", "")))
     job = RunnerJob.send(
         cluster,
@@ -103,8 +105,9 @@ def serialize_trial(scenario: Scenario, words: Sequence[str], files: bytes = b""
 
     resolved = copy.deepcopy(dict(scenario.resolved))
     resolved["network"] = {k: v for k, v in resolved["network"].items() if k != "context"}
+    secrets = {placeholders.variable_of(label): value for label, value in scenario.secrets.items() if value}
     return pod_entrypoint.encode_trial(
-        yaml.safe_dump(resolved, sort_keys=False, allow_unicode=True), words, files
+        yaml.safe_dump(resolved, sort_keys=False, allow_unicode=True), words, files, secrets
     )
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -12,6 +12,8 @@ from runner.campaigns.gate.folder import FILE, GateFolderError
 from runner.campaigns.gate.gate_file import LAST
 from runner.campaigns.gate.state import GateState
 from runner.campaigns.model import Baseline, Gate
+from runner.redaction import placeholders
+from runner.scenario.document.secrets import resupplied
 
 
 def load_resumed(file: Path) -> tuple[Path | None, GateState | None]:
@@ -32,14 +34,19 @@ def resumed_network(stored: Gate, given: Path | None) -> Path | None:
     return Path(stored.network) if stored.network else None
 
 
-def resumed_params(stored: Gate, given: Mapping[str, str]) -> Mapping[str, str]:
-    """Return the parameters that a resumed gate began with, which cannot change."""
-    for name, value in given.items():
-        if stored.params.get(name) != value:
-            raise SetupError(
-                f"--param {name}: a gate resumes with the values it began with; start a new gate"
-            )
-    return stored.params
+def resumed_params(stored: Gate, given: Mapping[str, str], command: Sequence[str] = ()) -> Mapping[str, str]:
+    """Return the parameters that a resumed gate began with, which cannot change.
+
+    Secrets must be given again; ``command`` is then advised.
+    """
+    params, changed = resupplied(stored.params, given)
+    if changed:
+        raise SetupError(
+            f"--param {changed[0]}: a gate resumes with the values it began with; start a new gate"
+        )
+    if labels := placeholders.unknown_in(params):
+        raise SetupError(placeholders.request(labels, command))
+    return params
 
 
 def choose_baseline(

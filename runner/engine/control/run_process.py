@@ -21,6 +21,7 @@ from typing import Any
 import runner
 from runner.engine.control.client import ControlClient, ControlError, is_listening
 from runner.engine.stop_signals import LEADER, Stop
+from runner.redaction import placeholders
 
 POLL_INTERVAL_S = 0.05
 FINISH_WITHIN_S = 60.0
@@ -49,7 +50,7 @@ class RunProcess(ControlClient):
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._stderr,
-            env={**os.environ, "PYTHONPATH": path},
+            env={**os.environ, **placeholders.environment(), "PYTHONPATH": path},
             start_new_session=True,
         )
         super().__init__(run=Path())  # empty until the subprocess reports its run directory

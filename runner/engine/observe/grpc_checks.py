@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
+from runner.redaction.placeholders import reveal
 from runner.scenario.model import Observe
 
 
@@ -31,7 +32,7 @@ def grpc_problems(queries: Iterable[Observe], folder: Path, label: str = "observ
             if descriptors:
                 method = Method(Schema.from_file(folder / descriptors), name)
                 # With variables in the parameters, only the method can be checked in advance.
-                method.encode({} if "$" in params else query.params)
+                method.encode({} if "$" in params else reveal(query.params))
         except InvalidQuery as error:
             problems.append(f"'{label}': {error}")
     return list(dict.fromkeys(problems))

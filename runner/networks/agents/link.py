@@ -16,6 +16,7 @@ from typing import Any, Protocol
 
 from runner.networks.agents import redaction
 from runner.redaction import redact
+from runner.redaction.placeholders import reveal
 
 _log = logging.getLogger("seatrial")
 
@@ -145,8 +146,8 @@ class AgentLink:
             self._thread.join(timeout=5)
 
     def _send(self, message: Mapping[str, Any]) -> None:
-        """Write a message as one line of JSON. Raises LinkError if the connection is closed."""
-        data = json.dumps(message, separators=(",", ":")).encode() + b"\n"
+        """Write a message as one line of JSON, with its secrets. Raises LinkError if the link is closed."""
+        data = json.dumps(reveal(message), separators=(",", ":")).encode() + b"\n"
         with self._lock:
             if self.gone or self._write_fd < 0:
                 raise LinkError("the connection to the agent is closed", "lost")

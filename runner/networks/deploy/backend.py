@@ -10,12 +10,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from faults.fault import NodeInfo
+from runner.networks import node_secrets
 from runner.networks.base import Meanwhile, NetworkError, Report, nothing
 from runner.networks.deploy.config import BACKENDS
 from runner.networks.deploy.ledger import ContainerLedger
 from runner.networks.deploy.tools import ToolResult, run_tool
 from runner.networks.deploy.variables import expand, with_name
 from runner.networks.description import Group, Network
+from runner.redaction.placeholders import reveal
 
 if TYPE_CHECKING:
     from runner.networks.existing_base import FoundDriver
@@ -57,8 +59,9 @@ class Backend(abc.ABC):
         return text
 
     def expand(self, text: str) -> str:
-        """Expand ``$deployment`` and ``$$`` in a value of ``deploy``, or in a version's image."""
-        return str(expand(text, self.name, dollar="$"))
+        """Expand ``$deployment``, ``$$`` and secrets in a value of ``deploy``, or in a version's image."""
+        expanded = node_secrets.expand(text, lambda value: expand(value, self.name, dollar="$"), self.folder)
+        return str(reveal(expanded))
 
     def image_of(self, group: Group, version: str | None) -> str | None:
         """Return the image of one of a group's ``versions``, or None for its initial version."""

@@ -9,6 +9,7 @@ from typing import Annotated, NamedTuple
 from pydantic import BeforeValidator, Field, model_validator
 
 from faults.fields import Duration, DurationField, Values, as_list, problem
+from runner.networks.secret_fields import OR_SECRET
 
 VARIABLE = "deployment"
 """The scenario variable that holds a trial's unique deployment name."""
@@ -98,9 +99,9 @@ class Deploy(Values):
     values: Paths | None = None
     """Helm values files. A run stores only their hashes. In Helm's errors, values of eight or more characters
     are masked."""
-    set: dict[str, Word] = Field(default_factory=dict)
-    """Helm values, as for ``--set``: ``{image.tag: $tag}``. They are stored with the run, so keep secrets
-    out."""
+    set: dict[str, Annotated[Word, OR_SECRET]] = Field(default_factory=dict)
+    """Helm values, as for ``--set``: ``{image.tag: $tag}``. A value may be ``{env: NAME}`` or
+    ``{file: PATH}``."""
     skip: Paths | None = None
     """Kubernetes objects not to create, each as ``Kind`` or ``Kind/name``."""
     replace_namespace: Word | None = None
@@ -120,8 +121,11 @@ class Deploy(Values):
     logs: Words | None = None
     """Command that prints the network's logs. It runs before ``down``, and its output is stored as
     ``logs/network.log``."""
-    env: dict[Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")], Word] = Field(default_factory=dict)
-    """Variables for the deployment's files and commands, such as an image tag."""
+    env: dict[Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")], Annotated[Word, OR_SECRET]] = Field(
+        default_factory=dict
+    )
+    """Variables for the deployment's files and commands, such as an image tag. A value may be
+    ``{env: NAME}`` or ``{file: PATH}``."""
     within: DurationField = Duration(300)
     """Timeout for each image pull, for the start of the network, for tasks that outlast the timeline, and for
     the removal. With Helm, it limits each install hook, and all delete hooks together (60 s after Ctrl-C)."""

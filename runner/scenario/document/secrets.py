@@ -232,6 +232,12 @@ def _conceal(
                 label = label_of(name) if is_used else label_of(section, name)
                 text = document.scalar_texts.get((section, name), "")
                 values[name] = concealer.parameter(name, value, label, is_secret=is_secret(name), text=text)
+    if isinstance(origin := data.get("resolved"), dict) and isinstance(origin.get("parameters"), dict):
+        recorded = {  # earlier releases stored the values
+            name: concealer.parameter(name, value, label_of(name), is_secret=names.is_secret_name(name))
+            for name, value in origin["parameters"].items()
+        }
+        data["resolved"] = {**origin, "parameters": recorded}
     # A secret that is repeated without its name, as in ``[redis-cli, -a, SECRET]``.
     for label, secret in sorted(concealer.found.items(), key=lambda item: -len(item[1])):
         if names.is_distinctive(secret):
@@ -260,7 +266,9 @@ def conceal(assembly: Assembly, params: Mapping[str, Any]) -> tuple[dict[str, An
     if not isinstance(document.data, dict):
         return dict(params), {}
     declared = document.data.get("parameters")
-    given = supply(params, set(labels_in(document.data)) - set(declared if isinstance(declared, dict) else ()))
+    given = supply(
+        params, set(labels_in(document.data)) - set(declared if isinstance(declared, dict) else ())
+    )
     document.data, overrides, concealer = _conceal(document, given)
     VALUES.update(concealer.found)
     values = {**(document.data["parameters"] if isinstance(declared, dict) else {}), **overrides}
@@ -269,7 +277,9 @@ def conceal(assembly: Assembly, params: Mapping[str, Any]) -> tuple[dict[str, An
             text = f"'${name}' is a secret, which only commands, environments and requests can use"
             assembly.problem(document.where(loc), f"{text}: if it is not secret, rename the parameter")
     sections = {key: value for key, value in document.data.items() if key not in _METADATA}
-    secrets = {label: placeholders.value_of(label) for label in labels_in([sections, values])}
+    # Chaos Toolkit receives all parameters, also those that a stored scenario has only recorded.
+    recorded = document.data.get("resolved") if "provider" in str(sections) else None
+    secrets = {label: placeholders.value_of(label) for label in labels_in([sections, values, recorded])}
     known = {label: value for label, value in secrets.items() if value is not None}
     VALUES.update(known)
     visible = PLACEHOLDER.sub("", str(sections)) if known else ""
@@ -313,16 +323,37 @@ def supply(params: Mapping[str, Any], labels: set[str]) -> dict[str, Any]:
 def conceal_params(params: Mapping[str, str], *, suffix: str = "") -> dict[str, str]:
     """Return the values of ``--param`` with placeholders, for storing them or for a command line.
 
-    Call this after loading the scenarios, which tells which other parameters are used as secrets.
+    Call this after loading the scenarios, which tells which other parameters are used as secrets. ``suffix``
+    distinguishes the labels of a sweep's values.
     """
     concealer = _Concealer()
     concealer.parameters = {name for name in params if label_of(name) in VALUES}
+
+    def is_secret(name: str) -> bool:
+        return bool(suffix) or name in concealer.parameters or names.is_secret_name(name)
+
     concealed = {
-        name: concealer.argument(name, text, label_of(name, suffix), is_secret=name in concealer.parameters)
+        name: concealer.argument(name, text, label_of(name, suffix), is_secret=is_secret(name))
         for name, text in params.items()
     }
     VALUES.update(concealer.found)
     return concealed
+
+
+def resupplied(
+    stored: Mapping[str, str], given: Mapping[str, str], others: Any = ()
+) -> tuple[dict[str, str], list[str]]:
+    """Return a resumed campaign's parameters with the ``given`` secrets, and the names of any other changes.
+
+    ``others`` has the campaign's further stored settings, which may hold placeholders too.
+    """
+    params, changed = dict(stored), []
+    for name, text in supply(given, set(labels_in([stored, others]))).items():
+        if stored.get(name) in (text, _Concealer().argument(name, text, label_of(name))):
+            params[name] = text
+        else:
+            changed.append(name)
+    return params, changed
 
 
 def conceal_sets(sets: Mapping[str, str]) -> dict[str, str]:

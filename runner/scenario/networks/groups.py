@@ -18,6 +18,7 @@ from faults.fields import Duration, DurationField, NamesField, Values, format_va
 from runner.limits import MAX_NODES
 from runner.networks.description import Argument, NodeList, PortField, StopSettings, Version
 from runner.networks.drivers import DRIVERS, driver_keys
+from runner.networks.secret_fields import SecretArgument
 from runner.scenario.document.parameters import ensure_list, format_scalar
 from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import keys_of, validate_model
@@ -54,12 +55,13 @@ class GroupFields(Values):
     """Known devnet bugs to enable."""
     bugs_path: str | None = None
     """Folder with additional devnet bugs."""
-    run: Annotated[list[Argument], Field(min_length=1)] | None = None
+    run: Annotated[list[SecretArgument], Field(min_length=1)] | None = None
     """Command and arguments that start a node, in the scenario's folder, with output in ``logs/NODE.log``.
-    For existing nodes, the command that restarts a killed node.
+    For existing nodes, the command that restarts a killed node. An argument may be a secret:
+    ``{env: NAME}`` or ``{file: PATH}``.
     """
-    env: dict[str, Argument] | None = None
-    """Environment variables added for ``run``."""
+    env: dict[str, SecretArgument] | None = None
+    """Environment variables added for ``run``. A value may be ``{env: NAME}`` or ``{file: PATH}``."""
     files: dict[str, Argument] | None = None
     """Files to write into the node's data folder before it starts. Each key is a path inside that folder, and
     its value is the path of a template, in which the node's variables are expanded.

@@ -11,6 +11,7 @@ from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest, Serv
 
 from faults.agent.monitor.queries.http_parser import MAX_BODY
 from runner.networks.agents.grpc_client.schema import InvalidQuery, Method, Schema
+from runner.redaction.placeholders import reveal
 
 Fetch = Callable[[Mapping[str, Any]], Mapping[str, Any]]
 """Sends the query with these fields changed, and returns the agent's response."""
@@ -42,7 +43,10 @@ class Service:
 
     def request(self, params: Any) -> dict[str, Any]:
         """Return the fields of the agent's query that carry a request. Raises InvalidQuery."""
-        return {"message": b64encode(self._method.encode(params)).decode(), "stream": self._method.is_stream}
+        return {
+            "message": b64encode(self._method.encode(reveal(params))).decode(),
+            "stream": self._method.is_stream,
+        }
 
     def body(self, received: str) -> str:
         """Convert the agent's list of messages to the JSON that observers read. Raises InvalidQuery."""
