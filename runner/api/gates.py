@@ -74,6 +74,7 @@ def gate(
     baseline: File | None = None,
     params: Assignments = None,
     run_all: bool = False,
+    allow_same: bool = False,
     sign: File | None = None,
     keep_failed: bool = False,
     in_cluster: InCluster | None = None,
@@ -83,7 +84,8 @@ def gate(
 
     Raises InputError or RunError. KeyboardInterrupt propagates after the heal.
 
-    Without a ``file``, run the standard gate on ``network``. ``run_all`` is the flag ``--all``.
+    Without a ``file``, run the standard gate on ``network``. ``run_all`` is the flag ``--all``, and
+    ``allow_same`` accepts a candidate that is identical to the previous version.
     """
     session = Session(options)
     source = _standard_gate(session) if file is None else arguments.path(file)
@@ -110,6 +112,9 @@ def gate(
         definition, chosen_baseline = choose_baseline(
             str(baseline or ""), loaded_gate.gate, session.out, resumed_gate, stored, note=output.warn
         )
+        was_allowed = stored and stored.gate.candidate and stored.gate.candidate.allows_same
+        if definition.candidate and (allow_same or was_allowed):
+            definition = replace(definition, candidate=replace(definition.candidate, allows_same=True))
         parallel = session.parallel(
             loaded_gate.scenarios.items(),
             definition.parallel,

@@ -7,7 +7,7 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
 from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
@@ -15,6 +15,9 @@ from runner.records.containers import ContainerFailure
 from runner.records.gate_gaps import Gap
 from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.stops import StopOutcome, StopVerdict
+
+if TYPE_CHECKING:
+    from runner.engine.gate_check import HostNeeds
 
 Outcome = Literal["held", "violated", "inconclusive"]
 
@@ -39,10 +42,8 @@ class Series:
     has_faults: bool = True
     optional: bool = field(default=False, kw_only=True)
     """Whether it is left out if a host lacks a capability that it needs."""
-    host_needs: tuple[str, ...] = field(default=(), kw_only=True)
+    host_needs: tuple[HostNeeds, ...] = field(default=(), kw_only=True)
     """In a candidate's gate, the capabilities without which a host stops the gate before its first fault."""
-    skippable: tuple[str, ...] = field(default=(), kw_only=True)
-    """Its scenarios, if ``skip_if_unsupported`` may name them."""
     is_mixed: bool = field(default=False, kw_only=True)
     """Whether only some nodes run the candidate when the faults come."""
     caveats: tuple[str, ...] = field(default=(), kw_only=True)
@@ -106,6 +107,8 @@ class Candidate:
     upgraded: Sequence[str] = ()
     """The nodes of those groups."""
     at_halt: bool = False
+    allows_same: bool = False
+    """Whether it may be identical to the version that it replaces."""
 
     @property
     def name(self) -> str:

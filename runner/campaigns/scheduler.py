@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import asdict, replace
 from math import inf
 from pathlib import Path
 
@@ -22,6 +22,7 @@ from runner.campaigns.trial_progress import TrialProgress
 from runner.campaigns.trial_results import read_result
 from runner.engine.clock import RunClock
 from runner.engine.early_end import EarlyEndMode
+from runner.engine.gate_check import GateNeeds
 from runner.engine.run import RunOptions
 from runner.engine.trial_request import TrialRequest
 from runner.records.exit_codes import BAD_INPUT
@@ -230,6 +231,8 @@ class CampaignScheduler:
     def _offer_trials(self, waiting: Sequence[GateTrial], processes: TrialProcesses) -> None:
         """Offer the pending trials to the pool, and prestart a process if some must still wait."""
         pool = self._pool
+        if self._gate.gaps:  # one trial is enough to find the other gaps
+            waiting = waiting[: not pool.running]
         for trial in waiting:
             network = self._series[trial.series].network_key  # trials that share a network run in turn
             if pool.has_room(network, trial.series):
@@ -256,6 +259,19 @@ class CampaignScheduler:
         """Whether a trial was conclusive. A later one that lacks a check may yet show why."""
         return any(result.counts for result in self.results)
 
+    def _needs(self) -> GateNeeds | None:
+        """Return what a candidate's gate needs for its remaining trials."""
+        if self._gate.candidate is None:
+            return None
+        remaining = (
+            self._series[tally.series.name] for tally in self._decision.tallies if not tally.is_complete
+        )
+        return GateNeeds(
+            hosts=[needs for series in remaining for needs in series.host_needs],
+            gaps=[asdict(gap) for gap in self._gate.gaps],
+            allows_same=self._gate.candidate.allows_same,
+        )
+
     def _request(self, trial: GateTrial) -> TrialRequest:
         """Build a trial's request, with its folder name, seed and early-end mode."""
         series = self._series[trial.series]
@@ -268,6 +284,7 @@ class CampaignScheduler:
             undisturbed=trial.undisturbed,
             phase=None,
             needs_all_checks=bool(self._gate.candidate) and not (trial.previous or self._has_judged),
+            gate_needs=None if trial.previous else self._needs(),
             blind_spots=bool(self._gate.rules.covers) and not trial.undisturbed,
         )
         return request_for(series, self._folder.trials, options)

@@ -76,6 +76,10 @@ def gate(
     whole: Annotated[
         bool, typer.Option("--all", help="Run every trial, even after the decision is certain.")
     ] = False,
+    allow_same: Annotated[
+        bool,
+        typer.Option("--allow-same", help="Accept a candidate that is identical to the previous version."),
+    ] = False,
     junit: Annotated[
         Path | None, typer.Option("--junit", metavar="FILE", help="Also write a JUnit report to this file.")
     ] = None,
@@ -123,7 +127,7 @@ def gate(
             result = gates.gate(
                 file, baseline=baseline, run_all=whole, sign=sign, keep_failed=keep_failed, out=out,
                 in_cluster=cluster, network=network, jobs=parse_jobs(jobs), export=export,
-                allow_exec=allow_exec, progress=not quiet, params=Pairs(param),
+                allow_exec=allow_exec, progress=not quiet, params=Pairs(param), allow_same=allow_same,
             )  # fmt: skip
         except CampaignInterrupt as interrupt:
             result = interrupt.result

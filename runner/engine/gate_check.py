@@ -16,8 +16,8 @@ from runner.plan.model import Plan
 from runner.plan.validate.host_requirements import (
     RequiredBy,
     missing_capabilities,
-    required_capabilities,
     shaping_mismatch,
+    step_requirements,
 )
 from runner.records.events.run import EndCause
 from runner.records.gate_gaps import Gap
@@ -27,11 +27,11 @@ Hosts = Mapping[str, Mapping[str, Any]]
 
 
 class HostNeeds(TypedDict):
-    """The ``requirements`` of a series, and the names under which a network file can do without it."""
+    """The capabilities that a scenario requires, and whether its gate lets a network file do without it."""
 
-    series: str
+    scenario: str
     requirements: Sequence[str]
-    skippable: Sequence[str]
+    is_optional: bool
 
 
 class GateNeeds(TypedDict):
@@ -39,6 +39,7 @@ class GateNeeds(TypedDict):
 
     hosts: Sequence[HostNeeds]
     gaps: Sequence[Mapping[str, Any]]
+    allows_same: bool
 
 
 class Ending(NamedTuple):
@@ -60,15 +61,21 @@ class GateCheck:
         self.gaps = [Gap(**one) for one in needs["gaps"]] if needs else []
 
     def on_hosts(self, plan: Plan, hosts: Hosts) -> Ending | None:
-        """Note the series that the hosts rule out. Return an ending if this trial is among them."""
+        """Note the scenarios that the hosts rule out. Return an ending if this trial is among them."""
         if self._needs is None:
             return None
+        if reason := _lack(["shape"] * any(rule.condition for rule in plan.baseline_links), hosts):
+            self.gaps.append(Gap("host", f"the network's 'links' cannot be set up, because {reason}"))
+            return self._ending()
+        ruled_out: dict[tuple[str, bool], dict[str, None]] = {}
         for one in self._needs["hosts"]:
             if reason := _lack(one["requirements"], hosts):
-                remedy = "; or let such hosts skip it" if one["skippable"] else ""
-                add = {"skip_if_unsupported": list(one["skippable"])} if one["skippable"] else {}
-                self.gaps.append(Gap("host", f"{one['series']} cannot run, because {reason}{remedy}", add))
-        if reason := _lack(list(required_capabilities(plan)), hosts):
+                ruled_out.setdefault((reason, one["is_optional"]), {})[one["scenario"]] = None
+        for (reason, is_optional), names in ruled_out.items():
+            text = f"{', '.join(names)} cannot run, because {reason}"
+            remedy, add = "; or accept the gap on such hosts", {"skip_if_unsupported": [*names]}
+            self.gaps.append(Gap("host", text + remedy, add) if is_optional else Gap("host", text))
+        if reason := _lack([*step_requirements(plan.scenario)], hosts):
             return self._ending() or Ending(reason, "unsupported")
         return None
 

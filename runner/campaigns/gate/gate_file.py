@@ -17,15 +17,18 @@ import runner.predicates.predicate
 from runner.campaigns import network_reset
 from runner.campaigns.gate import network_support
 from runner.campaigns.gate.candidate import scope
-from runner.campaigns.gate.candidate.draft import Unadaptable, Unsupported, candidate_of
+from runner.campaigns.gate.candidate.draft import NoDataFolder, Unadaptable, Unsupported, candidate_of
+from runner.campaigns.gate.candidate.gaps import known_gaps
 from runner.campaigns.gate.candidate.installation import on_candidate
 from runner.campaigns.gate.candidate.shared_trials import joined, scenario_names
 from runner.campaigns.gate.gate_fields import MAX_GATE_TRIALS, GateFields, ResetFields, SeriesFields
 from runner.campaigns.gate.never_rule import checked_predicates, windowed_predicates
 from runner.campaigns.gate.warnings import warnings
 from runner.campaigns.model import Gate, Reset, Rules, Series
+from runner.engine.gate_check import HostNeeds
 from runner.networks.deploy.variables import is_isolated
 from runner.networks.drivers import driver_keys
+from runner.plan.validate.host_requirements import step_requirements
 from runner.records.blind_spots import DEFECTS
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.corrections import root_causes
@@ -84,7 +87,7 @@ def read_gate(
     series = reader.series()
     if not report.found:  # a scenario that failed to load may have declared them
         _check_params(params, reader.declared, reader.scenarios, report)
-    if not (series or report.found):
+    if not (series or reader.without_data or report.found):
         reasons = "; ".join(f"{name}: {reason}" for name, reason in reader.left_out.items())
         report.add(("scenarios",), f"the network supports none of the scenarios ({reasons})", key=True)
     if reader.base and not report.found:
@@ -132,6 +135,7 @@ def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
         candidate=candidate_of(reader.base),
         caveats=(*scope.caveats(reader.base), *(text for one in gate.series for text in one.caveats)),
         left_out={**gate.left_out, **missing},
+        gaps=tuple(known_gaps(reader.base.network, reader.scenarios, reader.without_data)),
         auto_jobs="parallel" not in fields.limits.model_fields_set,
     )
 
@@ -194,6 +198,8 @@ class _Reader:
     declared: list[str] = field(default_factory=list)
     """The parameters of all scenarios, and those that their network files use."""
     left_out: dict[str, str] = field(default_factory=dict)
+    without_data: list[str] = field(default_factory=list)
+    """Those of ``left_out`` that lack only a data folder."""
     base: Scenario | None = None
     """With ``candidate``, the network that the scenarios share."""
     _invalid_networks: set[str] = field(default_factory=set)
@@ -242,8 +248,11 @@ class _Reader:
     def _share_trial(self, expanded: list[Series], host: int) -> None:
         """Append the faults of the last series to the one at ``host``, if the result is valid."""
         first, second = expanded[host], expanded[-1]
-        if first is second or not (both := joined(first, second, self.scenarios)):
+        if first is second or first.optional or second.optional:  # a host must not drop both for one
             return
+        if not (both := joined(first, second, self.scenarios)):
+            return
+        both = replace(both, host_needs=(*first.host_needs, *second.host_needs))
         if scenario := network_support.load_series(both, self._survey, allow_exec=self._allow_exec).scenario:
             del self.scenarios[first.name], self.scenarios[expanded.pop().name]
             expanded[host], self.scenarios[both.name] = both, scenario
@@ -275,7 +284,8 @@ class _Reader:
             variants = self._each_version(series, raw, loc) if item.sweep == "versions" else [series]
             for key in item.model_fields_set & {"adapt", "trial"}:
                 self._report.add((*loc, key), f"'{key}' needs 'candidate: true' in the gate", key=True)
-        return [pair for one in variants if (pair := self._load_series(one, raw, item, loc))]
+        loaded = [pair for one in variants if (pair := self._load_series(one, raw, item, loc))]
+        return [(pair[0], _with_host_needs(*pair)) for pair in loaded] if self._fields.candidate else loaded
 
     def _on_candidate(
         self, series: Series, raw: Mapping[str, Any], item: SeriesFields, loc: Loc
@@ -296,7 +306,7 @@ class _Reader:
             self._report.add(loc, "'candidate' needs the same 'versions' in every scenario: pass --network")
         else:
             try:
-                return [on_candidate(series, content, base, item.adapt)]
+                return [self._fitted(series, content, base, item)]
             except Unadaptable as problem:
                 self._report.add(loc, f"{item.file} {problem}")
             except Unsupported as reason:
@@ -304,6 +314,17 @@ class _Reader:
                 if not item.optional:
                     self._report.add(loc, f"{item.file} cannot run: {reason}; add 'optional: true'")
         return []
+
+    def _fitted(
+        self, series: Series, content: Mapping[str, Any], base: Scenario, item: SeriesFields
+    ) -> Series:
+        try:
+            return on_candidate(series, content, base, item.adapt)
+        except NoDataFolder:
+            # Any other reason to leave the scenario out comes first, because a data folder would not help.
+            on_candidate(series, content, base, [name for name in item.adapt if name != "disk"])
+            self.without_data.append(series.name)
+            raise
 
     def _unloaded_series(self, item: SeriesFields, raw: Mapping[str, Any], loc: Loc) -> Series:
         network_path = self._network_path(item, raw)
@@ -410,6 +431,16 @@ class _Reader:
         if isinstance(value, dict | list):
             return json.dumps(value, ensure_ascii=False)
         return self._document.scalar_texts.get(loc) or format_scalar(value)
+
+
+def _with_host_needs(scenario: Scenario, series: Series) -> Series:
+    """Let a host leave a candidate's series out only if the network file accepts that."""
+    if series.optional and series.name in scope.skipped_if_unsupported(scenario):
+        return series
+    needs = HostNeeds(
+        scenario=series.name, requirements=[*step_requirements(scenario)], is_optional=series.optional
+    )
+    return replace(series, optional=False, host_needs=(needs,))
 
 
 def expand_sweep(series: Series, sweep: Mapping[str, Sequence[str]]) -> list[Series]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Literal
 
-from faults.fields import DurationField, Values
+from faults.fields import DurationField, NamesField, Values
 from runner.networks.protocol import Skips
 from runner.scenario.checks.predicates import read_condition
 from runner.scenario.document.parse_context import Context, collect
@@ -34,10 +34,14 @@ class GateSettings(Values):
     """Scenarios of the standard gate that the protocol cannot survive by design, each with the reason:
     ``{resync: a wiped node gets a new identity}``. The decision lists them as never tried.
     """
+    skip_if_unsupported: NamesField = ()
+    """Scenarios of the standard gate to leave out on a host that cannot run them, such as ``[power-loss]``
+    without root. Other hosts still run them. Default: such a host stops the gate with *cannot tell*.
+    """
 
 
 def check_gate_settings(raw: Mapping[str, Any], network: Network, context: Context) -> None:
-    """Report the problems of ``halt`` and ``skip`` in the network section ``raw``."""
+    """Report the problems of the gate's keys in the network section ``raw``."""
     own, loc = {key: raw[key] for key in GateSettings.model_fields if key in raw}, ("network", "halt")
     if not own:
         return

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Literal
 
 from faults.fields import Targets, as_list
-from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, Unsupported
+from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, NoDataFolder, Unsupported
 from runner.campaigns.gate.candidate.resync import wipe_each_group
 from runner.networks.drivers import driver_keys, is_disposable
 from runner.scenario.checks.standard_checks import RECOVERY
@@ -96,10 +96,12 @@ def _local(draft: Draft) -> None:
 def _disk(draft: Draft) -> None:
     if not is_disposable(draft.network):
         raise Unsupported("the gate does not erase data in an existing network")
+    if any("power_loss" in step for step in draft.steps):
+        _local(draft)
     is_known = draft.network.replaces_nodes or all(group.use or group.data for group in draft.groups)
     names_data = re.search(r"\$\{?data\b", str(draft.raw_network))
     if not (is_known or (names_data and driver_keys(draft.network.driver).starts_nodes)):
-        raise Unsupported("no node is given a data folder, such as $data")
+        raise NoDataFolder("no node is given a data folder, such as $data")
     if "fsync" in draft.steps[0] and all(group.use == "devnet" for group in draft.groups):
         raise Unsupported("the built-in network never calls fsync")
     if any("power_loss" in step for step in draft.steps):
@@ -111,17 +113,12 @@ def _prepare_power_loss(draft: Draft) -> None:
     network = draft.network
     if network.recovery:
         draft.sets["recovery"] = f"{network.recovery.seconds(network.units) + REGROWTH_S:.0f}s"
-    if driver_keys(network.driver).starts_nodes:
-        flush = {
-            "of": [group.name for group in draft.groups],
-            "run": ["sync", "-f", "$data"],
-            "after": "start",
-        }
-        setup = draft.raw_network.get("setup", [])
-        if setup and isinstance(setup, list):
-            draft.sets[f"network.setup.{len(setup)}"] = flush
-        else:
-            draft.sets["network.setup"] = [*as_list(setup), flush]
+    flush = {"of": [group.name for group in draft.groups], "run": ["sync", "-f", "$data"], "after": "start"}
+    setup = draft.raw_network.get("setup", [])
+    if setup and isinstance(setup, list):
+        draft.sets[f"network.setup.{len(setup)}"] = flush
+    else:
+        draft.sets["network.setup"] = [*as_list(setup), flush]
 
 
 def _containers(draft: Draft) -> None:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import yaml
 
+from faults.fields import as_list
 from runner.campaigns.gate.candidate.draft import candidate_of
 from runner.campaigns.gate.tally import short_list
 from runner.scenario.document import yaml_parser
@@ -16,6 +17,7 @@ from runner.scenario.model import Scenario
 from runner.scenario.problems import Problem, nearest_or_all
 
 STANDARD = "standard"
+IF_UNSUPPORTED = "skip_if_unsupported"
 
 
 def standard_gate() -> Path:
@@ -34,12 +36,19 @@ def missing_from_copy(names: Collection[str]) -> dict[str, str]:
     return {name: "not in this copy of the gate" for name in standard_scenarios() if name not in names}
 
 
+def skipped_if_unsupported(scenario: Scenario) -> list[str]:
+    """Return the scenarios that the network file does without on a host that cannot run them."""
+    return list(as_list(scenario.resolved["network"].get(IF_UNSUPPORTED, [])))
+
+
 def unknown_skips(base: Scenario, names: Collection[str]) -> Iterator[Problem]:
-    """Report the entries of the network's ``skip`` that are neither in this gate nor in the standard one."""
+    """Report the scenarios that the network skips, if neither this gate nor the standard one has them."""
     known, file = sorted({*names, *standard_scenarios()}), base.network.file
-    for name in (name for name in base.resolved["network"].get("skip", ()) if name not in known):
+    skips = [("skip", name) for name in base.resolved["network"].get("skip", ())]
+    skips += [(IF_UNSUPPORTED, name) for name in skipped_if_unsupported(base)]
+    for key, name in (skip for skip in skips if skip[1] not in known):
         document = yaml_parser.read(read_file(Path(file), file, []) or b"", file)
-        at = document.keys.get(("skip", name)) or document.where(("network", "skip"))
+        at = document.keys.get((key, name)) or document.keys.get((key,)) or document.where(("network", key))
         yield Problem(
             file, at.line, at.column, f"the gate has no scenario '{name}'{nearest_or_all(name, known)}"
         )
