@@ -296,7 +296,7 @@ class CampaignScheduler:
         if reason := self._decision.left_out.get(result.trial.series):
             self._pool.note(f"left out {result.trial.series}: {reason}")
             return
-        if not entry.is_interrupted:
+        if not (entry.is_interrupted or result.gaps):  # the decision follows, and gives the gaps
             self._on_trial(result)
         if result.trial.previous:
             return

@@ -15,7 +15,7 @@ import time
 from typing import Any
 
 from faults.agent.conditions.limits.disk_full import BALLAST, undo_ballast
-from faults.agent.conditions.limits.volumes import CANARY_TEXT, SYNCED_CANARY, Volume
+from faults.agent.conditions.limits.volumes import CANARY_TEXT, SYNCED_CANARY, Volume, mkfs_path
 from faults.agent.kernel.syscalls import unmount
 
 _EXT4_IOC_SHUTDOWN, _NO_LOG_FLUSH = 0x8004587D, 2
@@ -34,7 +34,9 @@ def unsupported_reason() -> str:
         initial_namespace = True  # the kernel has no user namespaces
     if os.geteuid() != 0 or not initial_namespace:
         return "not running as root"
-    return "" if os.access("/dev/loop-control", os.W_OK) else "/dev/loop-control is not writable"
+    if not os.access("/dev/loop-control", os.W_OK):
+        return "/dev/loop-control is not writable"
+    return "" if mkfs_path() else "mkfs.ext4 is not installed"
 
 
 def cut_power(volume: Volume) -> dict[str, Any]:

@@ -32,6 +32,7 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
     """
     yield from (f"left out {name}: {reason}" for name, reason in gate.left_out.items())
     yield from gate.caveats
+    yield from (gap.text for gap in gate.gaps)
     yield from _unused_waivers(scenarios.values() if gate.candidate else ())
     if has_network and not any(series.network for series in gate.series):
         yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"

@@ -176,19 +176,23 @@ def _create_image(folder: str) -> int:
         return fd
 
 
+def mkfs_path() -> str | None:
+    """Return the path of ``mkfs.ext4``, or None if it is not installed."""
+    import shutil  # imported lazily to speed up the agent's start
+
+    folders = ["/usr/sbin", "/sbin", os.environ.get("PATH", os.defpath)]
+    return shutil.which("mkfs.ext4", path=os.pathsep.join(folders))
+
+
 def _format(image_fd: int) -> None:
     """Create an ext4 file system in the image. Raises OSError."""
     import subprocess  # imported lazily to speed up the agent's start
 
+    if not (mkfs := mkfs_path()):
+        raise OSError(errno.ENOENT, "this disk fault needs mkfs.ext4 (package e2fsprogs)")
     # -FF: an earlier volume appears in the mount table under the same name, /proc/self/fd/N.
-    argv = ["mkfs.ext4", "-q", "-FF", "-m", "0", "-E", "nodiscard", f"/proc/self/fd/{image_fd}"]
-    search_path = os.pathsep.join(["/usr/sbin", "/sbin", os.environ.get("PATH", os.defpath)])
-    try:
-        result = subprocess.run(
-            argv, pass_fds=[image_fd], env={"PATH": search_path}, capture_output=True, text=True, check=False
-        )
-    except FileNotFoundError:
-        raise OSError(errno.ENOENT, "this disk fault needs mkfs.ext4 (package e2fsprogs)") from None
+    argv = [mkfs, "-q", "-FF", "-m", "0", "-E", "nodiscard", f"/proc/self/fd/{image_fd}"]
+    result = subprocess.run(argv, pass_fds=[image_fd], env={}, capture_output=True, text=True, check=False)
     if result.returncode:
         raise OSError(errno.EIO, f"mkfs.ext4: {result.stderr.strip()}")
 

@@ -10,7 +10,6 @@ from runner.judge.standard.blindness import blind_gap
 from runner.networks.drivers import driver_keys
 from runner.records.gate_gaps import Gap
 from runner.scenario.model import Network, Scenario
-from runner.scenario.standard.conditions import has_peers
 
 _NO_QUORUM = Gap(
     "no_quorum",
@@ -32,8 +31,7 @@ def known_gaps(
             if len(blind) == len(scenarios)
             else replace(gap, text=f"in {short_list([*blind])}, {gap.text}")
         )
-    networks = (network, *(scenario.network for scenario in scenarios.values()))
-    if any(has_peers(one) and not one.has_quorum for one in networks):
+    if not all(scenario.network.has_quorum for scenario in scenarios.values()):
         yield _NO_QUORUM
     if without_data:
         is_local = driver_keys(network.driver).starts_nodes
