@@ -6,7 +6,7 @@ import ctypes
 import os
 from typing import TypeVar
 
-_GETREGSET, _SETREGSET = 0x4204, 0x4205
+_GETREGSET, _SETREGSET, SEIZE = 0x4204, 0x4205, 0x4206
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _libc.ptrace.restype = ctypes.c_long

@@ -29,13 +29,13 @@ from typing import TypeVar
 
 from faults.agent.clock.architecture import Registers, ThreadPosition
 from faults.agent.clock.errors import Refusal
-from faults.agent.clock.ptrace_calls import get_register_set, ptrace, set_register_set
+from faults.agent.clock.ptrace_calls import SEIZE, get_register_set, ptrace, set_register_set
 from faults.agent.clock.supported_architectures import current_architecture
 from faults.agent.clock.vdso_patch import Target
 
 T = TypeVar("T")
 
-SEIZE, INTERRUPT, LISTEN = 0x4206, 0x4207, 0x4208
+INTERRUPT, LISTEN = 0x4207, 0x4208
 CONT, SINGLESTEP = 7, 9
 FOLLOW = 0x02 | 0x04 | 0x08 | 0x10  # PTRACE_O_TRACEFORK, VFORK, CLONE, EXEC
 EVENT_EXEC, EVENT_STOP = 4, 128

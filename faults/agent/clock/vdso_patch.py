@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from faults.agent.clock import vdso
 from faults.agent.clock.architecture import WORD, HookLayout, Patch
 from faults.agent.clock.errors import ProcessGone, Refusal
+from faults.agent.clock.ptrace_calls import SEIZE, ptrace
 from faults.agent.clock.skew_parameters import BLOCK, SECOND, Line
 from faults.agent.clock.supported_architectures import current_architecture
 
@@ -323,6 +324,8 @@ def available() -> tuple[bool, str]:
                 raise Refusal(
                     "kernel.yama.ptrace_scope is 3: this machine forbids ptrace until it is rebooted"
                 )
+        with contextlib.suppress(ProcessLookupError):  # any other error is a ban, such as a seccomp filter's
+            ptrace(SEIZE, 0)
         with Target(os.getpid()) as own_process:
             own_process.write(0, own_process.read(0, 1))  # test that a vDSO is writable
     except (Refusal, ProcessGone, OSError) as e:

@@ -42,6 +42,7 @@ def _healthy(set_name, name, folder, source) -> Case:
     if isinstance(network, str):
         file = (SCENARIOS / folder / network).resolve()
         folder, network = file.parent.name, _read(file)
+    network = {key: value for key, value in network.items() if key != "skip_if_unsupported"}
     network = network | ({"workload": source["workload"]} if "workload" in source else {})
     return Case(set_name, f"{name}-healthy", folder, network, source.get("parameters", {}))
 
@@ -62,7 +63,10 @@ def _real(defects) -> Iterator[Case]:
     for name, defect in defects.items():
         case = _healthy("real", name, "known-bugs", _read(SCENARIOS / "known-bugs" / f"{name}.yaml"))
         if defect.get("idle"):
-            case.network["waive"] = {"check": "progress", "reason": "the workload does not write"}
+            case.network["waive"] = {
+                "check": "progress",
+                "reason": "nothing rises, or is written and read back",
+            }
         for load in as_list(case.network.get("workload", [])):
             load.pop("to", None)  # the gate may cut off that node, which would rightly end a lease
         yield replace(case, name=name, symptom=defect["symptom"], log=defect.get("log", ""))

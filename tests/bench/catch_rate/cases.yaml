@@ -6,11 +6,11 @@ planted:
   stalls-when-paused: {symptom: 'pause.*: (available|progress): .*finalized did not'}
 
 # Each takes the network, parameters and workload of its file in scenarios/known-bugs, but not its faults or their deadline.
-# 'fixed' is a release without any listed defect. 'idle' adds the waiver that the gate asks for if nothing writes.
+# 'fixed' is a release without any listed defect. 'idle' adds the waiver that the gate asks for if no height rises and no write is read back.
 real:
   cometbft-blocksync: {symptom: '(available|progress): .*finalized did not', fixed: 0.38.26}
-  consul-disk-stall: {symptom: 'stall.*: available: '}
-  consul-node-id: {symptom: 'no_crash: ', log: uuid string is wrong length}
+  consul-disk-stall: {symptom: 'stall.*: available: ', idle: true}
+  consul-node-id: {symptom: 'no_crash: ', log: uuid string is wrong length, idle: true}
   etcd-alarm-list: {symptom: 'no_crash: ', log: failed to recover v3 backend from snapshot, idle: true, fixed: 3.5.30}
   etcd-compaction-kill: {symptom: 'never_back: ', log: 'store.index: compact', fixed: 3.5.30}
   etcd-defrag-full: {symptom: 'no_crash: ', log: defrag, fixed: 3.5.30}
@@ -27,7 +27,7 @@ real:
   pysyncobj-forgotten-term: {symptom: '(crash|restart).*: (nothing_lost|linearizable): '}
   pysyncobj-snapshot: {symptom: '(isolate|partition|relapse).*: nothing_lost: .*missing at n1, n2, n3'}
   zookeeper-log-gap: {symptom: 'nothing_lost: ', log: Use txnlog and committedLog}
-  zookeeper-snapshot: {symptom: 'no_crash: ', log: 'No snapshot found, but there are log entries'}
+  zookeeper-snapshot: {symptom: 'no_crash: ', log: 'No snapshot found, but there are log entries', idle: true}
 
 # Each mistake adds one option to the nodes' command, or one variable to their environment.
 misconfigured:

@@ -90,10 +90,8 @@ class Draft:
 
     @property
     def implied_quorum(self) -> str:
-        """The quorum of a network that need not declare one: a single node, or the built-in network."""
-        if not has_peers(self.network):
-            return "1/2"
-        return "2/3" if all(group.use == "devnet" for group in self.groups) else ""
+        """The quorum of a single node, which need not declare one; otherwise empty."""
+        return "" if has_peers(self.network) else "1/2"
 
     def set_workload(self, number: int, key: str, value: Any) -> None:
         """Override a field of one workload."""
