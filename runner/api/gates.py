@@ -102,9 +102,13 @@ def gate(
         network = resumed_network(stored.gate, session.network) if stored else session.network
         pins = ChartPins(resumed_gate)  # keeps the Helm charts the same for all trials
         source = Path(stored.gate.file) if stored else source
+        if stored:
+            again = ["seatrial", "gate", str(resumed_gate), *["--allow-exec"] * session.allow_exec]
+            again += ["--sign", str(signing_key)] if signing_key else []
+            given = dict(resumed_params(stored.gate, given, again))
         loaded_gate = loading.load_gate(
             source, network, allow_exec=session.allow_exec, survey=pins.survey,
-            params=resumed_params(stored.gate, given) if stored else given, label="" if file else STANDARD,
+            params=given, label="" if file else STANDARD,
         )  # fmt: skip
         assert loaded_gate.gate is not None
         if stored and stored.gate.sha256 != loaded_gate.gate.sha256:

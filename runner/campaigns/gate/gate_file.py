@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import itertools
 import json
 import math
@@ -35,6 +34,7 @@ from runner.scenario.document.corrections import root_causes
 from runner.scenario.document.overrides import read_file
 from runner.scenario.document.parameters import format_scalar
 from runner.scenario.document.pydantic_errors import validate_model
+from runner.scenario.document.secrets import file_hash
 from runner.scenario.loader import Discovery, load, report_null_values
 from runner.scenario.model import Network, Scenario
 from runner.scenario.problems import Loc, Problem, Report, nearest_or_all, sort_problems, typo_hint_at
@@ -162,7 +162,7 @@ def _build_gate(
         parallel=limits.parallel,
         network=network_path,
         file=str(path.absolute()),
-        sha256=hashlib.sha256(raw).hexdigest(),
+        sha256=file_hash(raw),
         folder=str(path.parent.absolute()),
     )
 
