@@ -3,8 +3,8 @@
 When started by path, the agent needs no installation and no environment variables, so any of the host's
 interpreters can run it. ``-I -S`` saves a few milliseconds of start-up.
 
-- ``[--state DIR]``: run a local agent in new namespaces, on stdin and stdout, until EOF. DIR holds the undo
-  records of changes that outlive the namespaces.
+- ``[--state DIR] [--within RUN]``: run a local agent in new namespaces, on stdin and stdout, until EOF. DIR
+  holds the undo records of changes that outlive the namespaces. RUN is the folder of the nodes' data.
 - ``attach --state DIR --run ID [--owner TEXT]``: relay stdin and stdout to this host's daemon, starting the
   daemon if necessary.
 - ``heal --state DIR [--within RUNS]``: apply the undo records in DIR and print the result as JSON; with RUNS,
@@ -77,7 +77,7 @@ def _attach(folder: str, run: str, owner: str) -> int:
     return 0
 
 
-def _lab(state: str | None) -> int:
+def _lab(state: str | None, run_folder: str | None) -> int:
     """Run a local agent in new namespaces. Return an exit code only if the state folder is unusable."""
     from functools import partial
 
@@ -90,7 +90,7 @@ def _lab(state: str | None) -> int:
     except FolderError as problem:
         _print_error(str(problem))
         return FORBIDDEN
-    boot(partial(serve, folder=folder.path if folder else None), folder)
+    boot(partial(serve, folder=folder.path if folder else None), folder, run_folder)
 
 
 def _heal(folder: str, within: str | None) -> int:
@@ -125,7 +125,7 @@ def main() -> None:
     state = options.get("--state")
     # The other commands require ``--state``, so the test for None only narrows the type.
     if command == "lab" or state is None:
-        sys.exit(_lab(state))
+        sys.exit(_lab(state, options.get("--within")))
     if command == "attach":
         sys.exit(_attach(state, options["--run"], options.get("--owner", "")))
     sys.exit(_heal(state, options.get("--within")))

@@ -20,6 +20,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NoReturn
 
+from faults.agent import private_folders
 from faults.agent.conditions.limits.cgroups import Owner, own_ancestors, remove_owned
 from faults.agent.host.state_folder import LAB, UNDONE, FolderLocked, Lock, StateFolder, utc_timestamp
 from faults.agent.host.watchdog import undo_open
@@ -41,12 +42,14 @@ class NamespacesForbidden(Exception):
     """The host does not permit creating namespaces. The message gives the cause and a remedy."""
 
 
-def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoReturn:
+def boot(
+    agent: Callable[[bool], int], folder: StateFolder | None = None, run_folder: str | None = None
+) -> NoReturn:
     """Run ``agent(rootless)`` inside new namespaces and exit with its result.
 
     ``folder`` holds the undo records of changes that outlive the namespaces. Records that are still open
     after PID 1 has exited are applied here. If the host does not permit the namespaces, print one line to
-    stderr and exit with ``FORBIDDEN``.
+    stderr and exit with ``FORBIDDEN``. Nodes can reach ``run_folder`` under any user ID.
     """
     with contextlib.suppress(OSError):
         os.setsid()
@@ -61,17 +64,20 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
         _exit_forbidden(f"{folder.name if folder else ''} is in use by another agent; use another --state")
     # Only this process keeps the write end, so PID 1 sees a hang-up when this process exits.
     alive_read_fd, alive_write_fd = os.pipe2(os.O_CLOEXEC)
-    init_pid = os.fork()
-    if init_pid == 0:
-        os.close(alive_write_fd)
-        _run_init(partial(agent, rootless), alive_read_fd)
-    os.close(alive_read_fd)
-    # Only PID 1 and the agent may hold the runner's pipes: the runner detects the agent's exit by EOF.
-    null_fd = os.open(os.devnull, os.O_RDWR)
-    os.dup2(null_fd, 0)
-    os.dup2(null_fd, 1)
-    # Wait for PID 1, then clean up what has outlived its namespaces.
-    _, wait_status = os.waitpid(init_pid, 0)
+    if rootless:  # a user namespace has only one user
+        run_folder = None
+    with private_folders.opened(run_folder):
+        init_pid = os.fork()
+        if init_pid == 0:
+            os.close(alive_write_fd)
+            _run_init(partial(agent, rootless), alive_read_fd, run_folder)
+        os.close(alive_read_fd)
+        # Only PID 1 and the agent may hold the runner's pipes: the runner detects the agent's exit by EOF.
+        null_fd = os.open(os.devnull, os.O_RDWR)
+        os.dup2(null_fd, 0)
+        os.dup2(null_fd, 1)
+        # Wait for PID 1, then clean up what has outlived its namespaces.
+        _, wait_status = os.waitpid(init_pid, 0)
     exit_code = _exit_code(wait_status)
     for error in remove_owned(owner, cgroups):
         sys.stderr.write(f"seatrial: {error}\n")
@@ -163,14 +169,14 @@ def remedy(problem: OSError) -> str:
     )
 
 
-def _run_init(agent: Callable[[], int], outer_pipe_fd: int) -> NoReturn:
+def _run_init(agent: Callable[[], int], outer_pipe_fd: int, run_folder: str | None) -> NoReturn:
     """Run as PID 1: start the agent and reap until the agent, outer process or runner exits."""
     syscalls.die_with_parent(signal.SIGKILL)
     hangup_poll = select.poll()
     hangup_poll.register(outer_pipe_fd, 0)  # an event mask of 0 reports only hang-ups and errors
     if hangup_poll.poll(0):
         os._exit(1)  # the outer process exited before PR_SET_PDEATHSIG took effect
-    _mount_own_proc()
+    _prepare_mounts(run_folder)
     wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
     # The empty handler makes each child's exit write to the wakeup pipe.
@@ -186,13 +192,15 @@ def _run_init(agent: Callable[[], int], outer_pipe_fd: int) -> NoReturn:
     os._exit(_reap(agent_pid, wakeup_read_fd, outer_pipe_fd))
 
 
-def _mount_own_proc() -> None:
-    """Mount this PID namespace's ``/proc`` in a new mount namespace, or exit with ``FORBIDDEN``."""
+def _prepare_mounts(run_folder: str | None) -> None:
+    """Create the nodes' mount namespace, with this PID namespace's ``/proc``, or exit with ``FORBIDDEN``."""
     try:
         syscalls.unshare(CLONE_NEWNS)  # the outer process keeps its original /proc
         syscalls.mount("none", "/", "none", syscalls.MS_REC | syscalls.MS_PRIVATE)
         proc_flags = syscalls.MS_NOSUID | syscalls.MS_NODEV | syscalls.MS_NOEXEC
         syscalls.mount("proc", "/proc", "proc", proc_flags)
+        if run_folder:
+            private_folders.cover_barriers(run_folder)
     except OSError as problem:
         sys.stderr.write(f"seatrial: {remedy(problem)}\n")
         os._exit(FORBIDDEN)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from runner.records.compression import exists
+from runner.records.private_folders import make_output_folder, make_private
 from runner.records.verdict import Verdict
 
 _NUMBER = re.compile(r"(0o[0-7]+|[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?)\Z")
@@ -36,22 +37,22 @@ class RunDirectory:
 
     @classmethod
     def create(cls, out: Path | str, name: str, *, moment: time.struct_time | None = None) -> RunDirectory:
-        """Create ``OUT/<time>-<name>``, with a number appended if that exists.
+        """Create a campaign's folder, ``OUT/<time>-<name>``, with a number appended if that exists.
 
         ``moment`` is a local time and defaults to now. Raises DirectoryError.
         """
-        return cls.named(out, folder_name(name, moment))
+        return cls.named(out, folder_name(name, moment), holds_runs=True)
 
     @classmethod
-    def named(cls, out: Path | str, base: str) -> RunDirectory:
-        """Make ``OUT/BASE``, with a number appended if that exists. Raises DirectoryError."""
+    def named(cls, out: Path | str, base: str, *, holds_runs: bool = False) -> RunDirectory:
+        """Make the private folder ``OUT/BASE``, numbered if that exists. Raises DirectoryError."""
         folder = Path(out)
         try:
-            folder.mkdir(parents=True, exist_ok=True)
+            make_output_folder(folder)
             for number in range(1, 1000):
                 path = folder / (base if number == 1 else f"{base}-{number}")
                 try:
-                    path.mkdir()
+                    make_private(path, holds_runs=holds_runs)
                 except FileExistsError:
                     # Try the next number only if this name really is taken.
                     if not path.exists() and not path.is_symlink():

@@ -16,6 +16,7 @@ from typing import IO, Any
 
 from runner.campaigns import trial_results
 from runner.campaigns.model import Result
+from runner.records.private_folders import make_output_folder
 
 FILE = "trials.jsonl"
 TRIALS = "trials"
@@ -58,7 +59,8 @@ class History:
         self.file = path / FILE
         self.trials = path / TRIALS
         try:
-            self.trials.mkdir(parents=True, exist_ok=True)
+            make_output_folder(path)
+            make_output_folder(self.trials)
             self._lines: IO[bytes] = self.file.open("a+b")
             self._acquire_lock()
             self.past_trials = self._read()
