@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.records import exit_codes
+from runner.records.ci_logs import without_commands
 from runner.reports.formatting import clean
 
 _ARGUMENTS = {
@@ -40,7 +41,7 @@ class SeatrialError(Exception):
         # The reasons name command-line flags, so replace those with the corresponding Python arguments.
         for flag, argument in _ARGUMENTS.items():
             text = text.replace(flag, argument)
-        return text
+        return without_commands(text)
 
 
 class InputError(SeatrialError, ValueError):

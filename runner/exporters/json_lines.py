@@ -11,11 +11,13 @@ from typing import Any
 
 from runner.exporters.elastic_common_schema import Documents
 from runner.exporters.exporter import Event
+from runner.records.ci_logs import without_commands
 
 
 def line(document: Mapping[str, Any]) -> bytes:
     """Encode a document as one JSON line."""
-    return json.dumps(document, ensure_ascii=False, default=str).encode("utf-8", "replace") + b"\n"
+    text = without_commands(json.dumps(document, ensure_ascii=False, default=str))  # it may go to a CI log
+    return text.encode("utf-8", "replace") + b"\n"
 
 
 class JsonLines:

@@ -10,6 +10,7 @@ import os
 import sys
 from contextlib import suppress
 
+from runner.records.ci_logs import without_commands
 from runner.records.exit_codes import BAD_INPUT
 
 TYPE_CHECKING = False
@@ -77,6 +78,7 @@ def size() -> tuple[int, int]:
 
 def _write(stream: TextIO, text: str) -> None:
     """Write and flush, replacing characters that cannot be encoded. Write errors are not raised."""
+    text = without_commands(text)
     try:
         try:
             stream.write(text)
