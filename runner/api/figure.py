@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from runner.api.errors import InputError
+from runner.records import own_files
 
 
 @dataclass(frozen=True)
@@ -24,7 +25,10 @@ class Figure:
         return self.svg
 
     def save(self, file: str | os.PathLike[str]) -> None:
-        """Write the figure to an ``.svg`` file. Raises InputError."""
+        """Write the figure to an ``.svg`` file. It may replace only an earlier figure.
+
+        Raises InputError.
+        """
         path = Path(file).expanduser()
         if path.suffix.lower() != ".svg":
             raise InputError(
@@ -32,6 +36,6 @@ class Figure:
             )
         try:
             path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(self.svg, encoding="utf-8")
+            own_files.write(path, self.svg)
         except OSError as error:
             raise InputError(f"{file}: the figure cannot be written: {error.strerror}") from None

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from runner.records import own_files
+from runner.records.ci_logs import without_commands
 from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
@@ -17,7 +19,7 @@ if TYPE_CHECKING:
 def note(text: str) -> None:
     """Print a line to standard error, without control characters."""
     with suppress(OSError, ValueError):
-        print(clean(text), file=sys.stderr, flush=True)
+        print(without_commands(clean(text)), file=sys.stderr, flush=True)
 
 
 def warn(text: str) -> None:
@@ -40,18 +42,21 @@ def trial_reporter(count: int, *, quiet: bool) -> Callable[[Result], None]:
 
 def append(file: Path, text: str) -> None:
     """Append to a report, such as a CI job summary that has other content."""
-    _write_or_warn(file, text, "a")
+    with _writing(file), file.open("a", encoding="utf-8", newline="") as stream:
+        stream.write(text)
 
 
 def write(file: Path, text: str) -> None:
     """Write a report, creating its directory. A failure only warns, so the verdict is not lost."""
-    _write_or_warn(file, text, "w")
+    with _writing(file):
+        own_files.write(file, text)
 
 
-def _write_or_warn(file: Path, text: str, mode: str) -> None:
-    try:
+@contextmanager
+def _writing(file: Path) -> Iterator[None]:
+    with suppress(OSError):  # the write reports that
         file.parent.mkdir(parents=True, exist_ok=True)
-        with file.open(mode, encoding="utf-8", newline="") as stream:
-            stream.write(text)
+    try:
+        yield
     except OSError as error:
         warn(f"{file} could not be written: {error.strerror}")

@@ -73,7 +73,7 @@ def export(
     translation = to_experiment(scenarios[file])
     text = _serialize(translation.experiment, output)
     if output is not None:
-        write_output(output, text, mode="w")
+        write_output(output, text)
     hint = f"{output} written: 'chaos run {output}' runs it"
     print_conversion(
         {"experiment": translation.experiment}, text, translation.left_out, output, hint, json=json
@@ -107,6 +107,6 @@ def _export_history(run: Path, output: Path | None, *, json: bool) -> None:
         console.fail(f"{run} has no operations of a register workload: see 'seatrial explain register'")
     text = "".join(jepsen_history(operations))
     if output is not None:
-        write_output(output, text, mode="w")
+        write_output(output, text)
     hint = f"{output} written: {len(operations)} operations"
     print_conversion({"history": text}, text, left_out=(), output=output, then=hint, json=json)

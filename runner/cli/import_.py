@@ -66,7 +66,7 @@ def import_(
     except ExperimentError as error:
         console.fail(str(error))
     if output is not None:
-        write_output(output, translation.text, mode="x")  # never overwrites
+        write_output(output, translation.text)
     network_option = "" if translation.complete else " --network FILE"
     hint = f"{output} written: 'seatrial plan {output}{network_option}' shows what it would do"
     notes_field = {"notes": list(translation.notes)} if translation.notes else {}

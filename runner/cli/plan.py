@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from runner.cli.shared import console, inputs
-from runner.cli.shared.options import File, JsonFlag, NetworkFile, Params, Seed, Sets
+from runner.cli.shared.options import File, JsonFlag, NetworkFile, Params, Seed, Sets, replacing
 from runner.cli.shared.plan_preview import format_plan, make_plan
-from runner.records import exit_codes
+from runner.records import exit_codes, own_files
 
 if TYPE_CHECKING:
     pass
@@ -31,7 +31,13 @@ def plan(
     param: Params = [],  # noqa: B006
     sets: Sets = [],  # noqa: B006
     svg: Annotated[
-        Path | None, typer.Option("--svg", metavar="FILE", help="Also write an SVG diagram of the timeline.")
+        Path | None,
+        typer.Option(
+            "--svg",
+            metavar="FILE",
+            help="Also write an SVG diagram of the timeline.",
+            callback=replacing("plan"),
+        ),
     ] = None,
     json: JsonFlag = False,
 ) -> None:
@@ -46,7 +52,7 @@ def plan(
 
     if svg is not None:
         try:
-            svg.write_text(formats.svg(planned), encoding="utf-8")
+            own_files.write(svg, formats.svg(planned))
         except OSError as error:
             console.fail(f"{svg}: {error.strerror}", exit_codes.ABORTED)
     if json:

@@ -9,6 +9,7 @@ import typer
 
 from runner.api.html_reports import write_gate, write_run, write_summary
 from runner.cli.shared import console, inputs
+from runner.cli.shared.options import replacing
 from runner.reports.formatting import clean
 from runner.reports.html import FILE
 
@@ -42,7 +43,11 @@ def report(
     out: Annotated[
         Path | None,
         typer.Option(
-            "--out", metavar="FILE", help="Output file. Default: FOLDER/report.html.", show_default=False
+            "--out",
+            metavar="FILE",
+            help="Output file. Default: FOLDER/report.html.",
+            show_default=False,
+            callback=replacing("report"),
         ),
     ] = None,
 ) -> None:

@@ -8,7 +8,7 @@ from typing import Annotated
 import typer
 
 from runner.cli.shared import console
-from runner.cli.shared.options import Csv, JsonFlag, Markdown, NoColor, Plot
+from runner.cli.shared.options import Csv, JsonFlag, Markdown, NoColor, Plot, replacing
 from runner.cli.shared.summary_output import print_summary, write_summary_files
 from runner.records import exit_codes
 
@@ -56,7 +56,10 @@ def summary(
     cdf: Annotated[
         Path | None,
         typer.Option(
-            "--cdf", metavar="FILE", help="Also plot the cumulative distributions to this SVG file."
+            "--cdf",
+            metavar="FILE",
+            help="Also plot the cumulative distributions to this SVG file.",
+            callback=replacing("plot"),
         ),
     ] = None,
 ) -> None:

@@ -25,6 +25,7 @@ from runner.exporters.pagerduty import pagerduty
 from runner.exporters.prometheus import MetricsEndpoint, Textfile
 from runner.exporters.pushgateway import pushgateway
 from runner.exporters.webhooks import webhook
+from runner.records import own_files
 
 ExporterFactory = Callable[[], Exporter]
 """An exporter factory, which raises OSError if the target cannot currently be opened."""
@@ -74,7 +75,8 @@ def _textfile(where: str) -> ExporterFactory:
     """
     if not where.endswith(".prom"):
         raise BadTarget("expected a file FILE.prom: node_exporter ignores other extensions")
-    return lambda: Textfile(Path(os.path.expanduser(where)))
+    file = _own_file(where, "metrics")
+    return lambda: Textfile(file)
 
 
 def _lines(where: str) -> ExporterFactory:
@@ -91,7 +93,19 @@ def _lines(where: str) -> ExporterFactory:
     """
     if not where:
         raise BadTarget("expected a file, or - for standard output")
-    return lambda: JsonLines(None if where == "-" else Path(os.path.expanduser(where)))
+    file = None if where == "-" else _own_file(where, "events")
+    return lambda: JsonLines(file)
+
+
+def _own_file(where: str, kind: own_files.Kind) -> Path:
+    file = Path(os.path.expanduser(where))
+    try:
+        own_files.require_own(file, kind)
+    except own_files.ForeignFileError as error:
+        raise BadTarget(f"{file}: {error.strerror}") from None
+    except OSError:  # a log that cannot be read may still be written
+        pass
+    return file
 
 
 def _elasticsearch(where: str) -> ExporterFactory:

@@ -8,19 +8,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from runner.cli.shared import console
+from runner.records import own_files
 from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from runner.chaostoolkit.translation.omission import Omission
 
 
-def write_output(file: Path, text: str, mode: str) -> None:
-    """Write the converted file; exit if that fails. ``mode`` is "w", or "x" to keep an existing file."""
+def write_output(file: Path, text: str) -> None:
+    """Write the converted file; exit if that fails. An imported scenario never replaces a file."""
     try:
-        with file.open(mode, encoding="utf-8") as stream:
-            stream.write(text)
-    except FileExistsError:
-        console.fail(f"{file} already exists and was not overwritten; choose another file")
+        own_files.write(file, text)
     except OSError as error:
         console.fail(f"{file}: {error.strerror}")
 

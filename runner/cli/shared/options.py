@@ -3,13 +3,33 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Literal
 
 import typer
 
-from runner.cli.shared import control_client
+from runner.cli.shared import console, control_client
 from runner.limits import MAX_JOBS
+from runner.records import own_files
+
+
+def replacing(kind: own_files.Kind) -> Callable[[Path | None], Path | None]:
+    """Return the callback of an option for an output file, which refuses a foreign file before any work."""
+    return lambda file: _checked(file, lambda path: own_files.require_own(path, kind))
+
+
+def _appending(file: Path | None) -> Path | None:
+    return _checked(file, own_files.require_appendable)
+
+
+def _checked(file: Path | None, require: Callable[[Path], None]) -> Path | None:
+    try:
+        if file is not None:
+            require(file)
+    except OSError as error:
+        console.fail(f"{file}: {error.strerror}")
+    return file
 
 
 def _complete(incomplete: str) -> list[str]:
@@ -178,12 +198,30 @@ Output = Annotated[
 Csv = Annotated[
     Path | None,
     typer.Option(
-        "--csv", metavar="FILE", help="Also write a CSV file with one row per trial and expectation."
+        "--csv",
+        metavar="FILE",
+        help="Also write a CSV file with one row per trial and expectation.",
+        callback=replacing("table"),
     ),
 ]
 Plot = Annotated[
-    Path | None, typer.Option("--plot", metavar="FILE", help="Also write an SVG plot to this file.")
+    Path | None,
+    typer.Option(
+        "--plot", metavar="FILE", help="Also write an SVG plot to this file.", callback=replacing("plot")
+    ),
 ]
 Markdown = Annotated[
-    Path | None, typer.Option("--markdown", metavar="FILE", help="Append the summary to this Markdown file.")
+    Path | None,
+    typer.Option(
+        "--markdown", metavar="FILE", help="Append the result to this Markdown file.", callback=_appending
+    ),
+]
+Junit = Annotated[
+    Path | None,
+    typer.Option(
+        "--junit",
+        metavar="FILE",
+        help="Also write a JUnit report of all trials to this file.",
+        callback=replacing("junit"),
+    ),
 ]
