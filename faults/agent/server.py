@@ -34,7 +34,8 @@ from faults.agent.lab_network import Lab
 from faults.agent.node_state import Node, read_env, read_spec
 from faults.agent.processes.auxiliary_commands import Command, execute
 from faults.agent.processes.crash_watch import CrashWatch
-from faults.agent.processes.executables import identify
+from faults.agent.processes.executables import identify, in_steps
+from faults.agent.processes.invocations import describe_nodes
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
 from faults.agent.processes.spawn import Stdio
@@ -420,6 +421,12 @@ class Server:
             {name: [member.pid for member in members] for name, members in by_node.items()},
             reply.ok,
         )
+
+    def _do_invocations(self, request: Mapping[str, Any], reply: Reply) -> None:
+        """Reply with what each process of the nodes executes and, with ``details``, how it was started."""
+        nodes = [self._nodes[node] for node in self._requested_nodes(request)]
+        work = describe_nodes(nodes, self._nodes.members(nodes), details=bool(request.get("details")))
+        in_steps(self._loop, work, reply.ok)
 
     def _do_watched(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Return which nodes are watched for crashes, and which run without their program."""

@@ -16,11 +16,12 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
-from runner.engine.input_hashes import InputFile, InputHashes, digest
+from runner.engine.input_hashes import SECRET, InputFile, InputHashes, digest
+from runner.engine.programs.code_files import changed_on_disk
 from runner.records.compression import CorruptFileError, open_content
 from runner.records.run_directory import RunDirectory
+from runner.records.running_programs import Running, replacements
 from runner.scenario.document import yaml_parser
-from runner.scenario.document.chaostoolkit_settings import without_secrets
 from runner.scenario.document.overrides import read_file
 from runner.scenario.document.parameters import format_scalar, recorded_values
 from runner.scenario.files.plugin_usage import PluginUsage
@@ -70,16 +71,27 @@ class Identity:
     """Hashes of the plug-ins, for comparing different scenarios. Only ``settings`` stores them in JSON."""
     unhashed: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
     """The top-level folders that the scenario names. Only ``inputs.json`` stores them."""
+    running: Running = field(default=Running(), compare=False, kw_only=True)
+    """What the nodes were seen to run, also behind start scripts. Only ``inputs.json`` stores it."""
 
     def release(self) -> str:
         """Return the node programs with short hashes."""
-        return ", ".join(sorted(set(map(str, self.programs))))
+        return ", ".join(sorted(self.program_names()))
+
+    def program_names(self) -> set[str]:
+        """Return each program that the commands name or that did a node's work, with its short hash."""
+        named = {program.sha256 for program in self.programs}
+        main = (one for one in self.running.programs if one.role == "main" and one.sha256 not in named)
+        return set(map(str, (*self.programs, *main)))
 
     def contents(self) -> frozenset[str]:
         """Return the hashes of all programs, input files, shell variables and plug-ins."""
         files = (file.digest for file in (self.files or {}).values() if not file.is_output)
         programs = (program.sha256 or program.name for program in self.programs)
-        return frozenset({*files, *programs, *(self.variables or {}).values(), *self.plugins.values()})
+        running = (program.sha256 for program in self.running.programs)
+        return frozenset(
+            {*files, *programs, *running, *(self.variables or {}).values(), *self.plugins.values()}
+        )
 
     def is_interpreter_only(self) -> bool:
         """Return whether all known programs of the nodes are interpreters, such as Python or a shell.
@@ -90,12 +102,14 @@ class Identity:
         # ``release`` marks the files that the nodes use, as opposed to those of the test.
         program_files = [file.path for file in files if file.release and file.kind == "program"]
         node_programs = [program.name for program in self.programs]
+        running = (program for program in self.running.programs if program.role in ("main", "module"))
+        node_programs += (program.name for program in running)
         return bool(node_programs) and all(map(_INTERPRETER.search, [*node_programs, *program_files]))
 
     def to_json(self) -> dict[str, Any]:
         """Return the identity as plain data."""
         data = {**asdict(self), "programs": [asdict(program) for program in self.programs]}
-        del data["plugins"], data["unhashed"]
+        del data["plugins"], data["unhashed"], data["running"]
         if self.variables is None:
             del data["variables"]
         return data
@@ -118,12 +132,14 @@ def of_run(folder: Path) -> Identity:
     settings, scenario_folder, plugins = _parsed(scenario_text)
     files = variables = None
     unhashed: tuple[str, ...] = ()
+    running = Running()
     # Runs of earlier versions have no ``inputs.json``.
     with suppress(OSError, ValueError, KeyError, TypeError):
         data = json.loads(run.inputs.read_bytes())
         files = _relative([InputFile(**f) for f in data["files"]], scenario_folder)
         variables, unhashed = _variables(data), tuple(map(str, data.get("unhashed", ())))
-    return Identity(settings, files, _programs(run), variables, plugins, unhashed=unhashed)
+        running = Running.from_json(data["running"])
+    return Identity(settings, files, _programs(run), variables, plugins, unhashed=unhashed, running=running)
 
 
 def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:
@@ -133,7 +149,7 @@ def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:
 
 def of_scenario(scenario: Scenario) -> Identity:
     """Return the identity that a trial would have now, without the programs, which only a run reports."""
-    settings, scenario_folder, plugins = _settings(without_secrets(scenario.resolved))
+    settings, scenario_folder, plugins = _settings(scenario.resolved)
     hashes = InputHashes(scenario)
     files = _relative(list(hashes.files.values()), scenario_folder)
     return Identity(settings, files, variables=hashes.variables, plugins=plugins)
@@ -187,7 +203,7 @@ def _state_folders(outputs_by_trial: Sequence[Mapping[str, InputFile]]) -> tuple
 def differences(before: Identity, after: Identity, *, ignore_release: bool = False) -> list[str]:
     """Describe each input that differs between trials. ``ignore_release`` skips the software under test."""
     changes = [
-        *_diff_programs(before.programs, after.programs),
+        *(list(_diff_programs(before.programs, after.programs)) or _diff_running(before, after)),
         *_diff_settings(before.settings, after.settings),
         *_diff_variables(before.variables, after.variables),
     ]
@@ -223,7 +239,11 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
             replace(program, sha256=digest(program.name) or program.sha256) for program in recorded.programs
         ]
         now = replace(now, programs=tuple(rehashed))
-    return differences(recorded, now)
+    changes = differences(recorded, now)
+    if scenario.network.driver == "local":  # the programs behind start scripts
+        named = {file.path for file in (recorded.files or {}).values()}
+        changes += changed_on_disk([one for one in recorded.running.programs if one.name not in named])
+    return changes
 
 
 def conflicts(one: Identity, other: Identity, *, same_build: bool = False) -> list[str]:
@@ -247,7 +267,7 @@ def conflicts(one: Identity, other: Identity, *, same_build: bool = False) -> li
     one_files, other_files = _with_shared_keys(one_files, other_files)
     one_variables, other_variables = _with_shared_keys(one.variables or {}, other.variables or {})
     changes = (
-        *_diff_programs(one_programs, other_programs),
+        *(list(_diff_programs(one_programs, other_programs)) or _diff_running(one, other)),
         *_diff_files(one_files, other_files),
         *_diff_variables(one_variables, other_variables),
     )
@@ -294,7 +314,7 @@ def _diff_variables(
         return
     for name in sorted({*before, *after}):
         old, new = (side.get(name, "unset") for side in (before, after))
-        if old != new:
+        if _differ(old, new, absent="unset"):
             yield f"shell variable {name} ({old[:7]} → {new[:7]})", True
 
 
@@ -327,9 +347,14 @@ def _diff_files(
         versions = [files[name] for files in (before, after) if name in files]
         old_hash = before[name].digest if name in before else "absent"
         new_hash = after[name].digest if name in after else "absent"
-        if old_hash != new_hash and _is_input(versions):
+        if _differ(old_hash, new_hash, absent="absent") and _is_input(versions):
             is_release = any(file.release for file in versions)
             yield f"file {name} ({old_hash[:7]} → {new_hash[:7]})", is_release
+
+
+def _differ(old: str, new: str, *, absent: str) -> bool:
+    """Return whether two hashes show a change. A secret has none, so only its presence counts."""
+    return old != new and (SECRET not in (old, new) or absent in (old, new))
 
 
 def _is_input(versions: Sequence[InputFile]) -> bool:
@@ -368,6 +393,16 @@ def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Itera
         old_names = ", ".join(sorted({str(program) for program in removed})) or "absent"
         new_names = ", ".join(sorted({str(program) for program in added})) or "absent"
         yield f"node program ({old_names} → {new_names})", True
+
+
+def _diff_running(before: Identity, after: Identity) -> Iterator[tuple[str, bool]]:
+    """Yield (description, is part of the release) for each version in which other programs were running."""
+    one, other = (
+        {path: value for path, value in _settings_under(side, "network.").items() if _RELEASE.match(path)}
+        for side in (before, after)
+    )
+    for text in replacements(before.running.programs, after.running.programs, by_name_only=one != other):
+        yield text, True
 
 
 def _only_in(programs: Sequence[Program], others: Sequence[Program]) -> list[Program]:

@@ -154,9 +154,13 @@ def _format_result(
         f"verified: {stored_manifest.answer or 'no decision'}; {count(runs, 'run')}, {verdict_status}; "
         f"created {stored_manifest.made}"
     ]
-    for label, rows in (("scenario", stored_manifest.scenarios), ("program", stored_manifest.programs)):
-        for row in rows:
-            lines.append(f"  {label} {row.name}  {row.sha256 or '(hash unknown)'}  {count(row.runs, 'run')}")
+    rows = [("scenario", one, "") for one in stored_manifest.scenarios]
+    for one in stored_manifest.programs:
+        versions = ", ".join(version or "the initial version" for version in one.ran_as)
+        rows.append(("program", one, versions and f", as {versions}"))
+    for label, row, ran_as in rows:
+        sha256 = row.sha256 or "(hash unknown)"
+        lines.append(f"  {label} {row.name}  {sha256}  {count(row.runs, 'run')}{ran_as}")
     lines += footnotes
     if signer is None:
         return [*lines, "not signed: anyone who can modify the folder can also modify its manifest"]

@@ -32,6 +32,9 @@ from dataclasses import asdict, dataclass, replace
 
 from faults.agent.processes.executables import is_program
 from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.records.running_programs import Running
+from runner.redaction import redact
+from runner.redaction.names import is_secret, is_secret_name
 from runner.scenario.files.referenced_files import Kind, is_top_level, members, references, shell_variables
 from runner.scenario.model import Scenario
 
@@ -41,6 +44,8 @@ MAX_BYTES = 2 << 30
 """A larger file is identified by its size and modification time."""
 FOLDER_BYTES = 256 << 20
 """How much of a folder argument is read. Further files are identified by size and modification time."""
+SECRET = "secret"
+"""Stands for the hash of a secret, which would confirm a guess."""
 QUIET_S, PROGRESS_EVERY_S = 2.0, 10.0
 
 _Stamp = tuple[tuple[str, int, int], ...]
@@ -85,6 +90,8 @@ def digest(path: str, *, folder_bytes: float = math.inf) -> str:
                     folder_bytes -= size
             return _scrypt_hash(json.dumps(rows))
         may_be_password = os.path.getsize(path) < SECRET_BYTES and not is_program(path)
+        if may_be_password and is_secret_name(os.path.splitext(os.path.basename(path))[0]):
+            return SECRET
         return _scrypt_hash(_sha256(path)) if may_be_password else _sha256(path)
     except OSError:
         return ""
@@ -114,7 +121,13 @@ def _stamp(path: str) -> _Stamp:
 
 def _variable_digests(names: list[str]) -> dict[str, str]:
     """Hash the variables that are set. Any of them may be a password, so the hashes are stretched."""
-    return {name: _scrypt_hash(json.dumps([name, os.environ[name]])) for name in names if name in os.environ}
+    values = {name: os.environ[name] for name in names if name in os.environ}
+    return {
+        name: SECRET
+        if is_secret(name, value) or redact(value) != value
+        else _scrypt_hash(json.dumps([name, value]))
+        for name, value in values.items()
+    }
 
 
 @contextmanager
@@ -146,6 +159,8 @@ class InputHashes:
         self._digests: dict[tuple[str, _Stamp], str] = {}
         self.unhashed: list[str] = []
         """The top-level folders that the scenario names."""
+        self.running = Running()
+        """What the nodes were seen to run."""
         self.files = self._read()  # this also fills ``_digests``, whose keys are (path, stamp)
         self._initial = dict(self.files)  # a copy, because ``files`` is updated after set-up and at the end
         path_stamp_pairs = self._digests.keys()
@@ -155,11 +170,13 @@ class InputHashes:
 
     def record_start(self, directory: RunDirectory) -> None:
         """Write ``inputs.json``. Raises DirectoryError."""
-        data = {"schema": 0, "files": [asdict(file) for file in self.files.values()]}
+        data: dict[str, object] = {"schema": 0, "files": [asdict(file) for file in self.files.values()]}
         if self.unhashed:
             data["unhashed"] = self.unhashed
         if self.variables is not None:
             data["variables"] = self.variables
+        if self.running != Running():
+            data["running"] = self.running.to_json()
         directory.write(directory.inputs, json.dumps(data, indent=2) + "\n")
 
     def after_setup(self) -> None:

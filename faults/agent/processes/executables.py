@@ -18,6 +18,7 @@ SCRIPTS = frozenset(
 the plain hash of a short secret reveals it.
 """
 _CHUNK_BYTES = 1 << 19
+_digests: dict[tuple[int, ...], str] = {}
 
 
 def is_program(path: str) -> bool:
@@ -25,16 +26,18 @@ def is_program(path: str) -> bool:
     return os.path.isfile(path) and (os.path.splitext(path)[1] in SCRIPTS or os.access(path, os.X_OK))
 
 
-def script_of(arguments: Sequence[str], folder: str, *, root: str = "") -> str:
+def script_of(arguments: Sequence[str], folder: str, *, root: str = "", modules: Sequence[str] = ()) -> str:
     """Return the path of the script that an interpreter runs, or "" if its ``arguments`` name none.
 
     This is the first argument that names a script or an executable file. For Python's ``-m a.b``, it is
-    ``a/b.py`` or ``a/b/__main__.py``. A relative path is looked up in ``folder``. An absolute path is looked
-    up below ``root``, the process's root directory.
+    ``a/b.py`` or ``a/b/__main__.py``, which may also be in one of the folders ``modules``. A relative path is
+    looked up in ``folder``. An absolute path is looked up below ``root``, the process's root directory.
     """
     for previous_argument, argument in zip(["", *arguments], arguments):
-        module = argument.replace(".", "/")
-        candidates = [f"{module}.py", f"{module}/__main__.py"] if previous_argument == "-m" else [argument]
+        candidates = [argument]
+        if previous_argument == "-m":
+            stems = [os.path.join(base, argument.replace(".", "/")) for base in ("", *modules)]
+            candidates = [stem + ending for stem in stems for ending in (".py", "/__main__.py")]
         for candidate in candidates:
             path = root + candidate if candidate.startswith("/") else os.path.join(folder, candidate)
             if not candidate.startswith("-") and is_program(path):
@@ -65,44 +68,39 @@ def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
 
 
 def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[Any], None]) -> None:
-    """Hash the programs of nodes (name → PIDs), and pass ``{"programs": rows}`` to ``done``.
+    """Hash the programs of nodes (name → PIDs), and pass ``{"programs": rows}`` to ``done``."""
 
-    Each turn of the event loop hashes one chunk, so that large files do not delay its timers.
-    """
-    rows: list[dict[str, Any]] = []
-
-    def hash_programs() -> Iterator[bool]:
-        digests: dict[tuple[int, int], str] = {}
+    def hash_programs() -> Generator[None, None, Any]:
+        rows = []
         for node, node_pids in pids.items():
             for name, path, is_child in of_processes(node_pids):
                 with contextlib.suppress(OSError):  # the process has exited
-                    sha256 = yield from _sha256(path, digests)
+                    sha256 = yield from sha256_of(path)
                     rows.append({"node": node, "program": name, "sha256": sha256, "child": is_child})
+        return {"programs": rows}
 
-    steps = hash_programs()
-
-    def step() -> None:
-        has_more_work = next(steps, False)
-        if has_more_work:
-            loop.after(0, step)
-        else:
-            done({"programs": rows})
-
-    step()
+    in_steps(loop, hash_programs(), done)
 
 
-def _sha256(path: str, digests: dict[tuple[int, int], str]) -> Generator[bool, None, str]:
-    """Return a file's SHA-256, yielding True after each chunk so that the caller can pause.
+def in_steps(loop: Loop, work: Generator[None, None, Any], done: Callable[[Any], None]) -> None:
+    """Advance ``work`` once per turn of the event loop, so that it delays no timer; pass on its result."""
+    try:
+        next(work)
+    except StopIteration as end:
+        done(end.value)
+    else:
+        loop.after(0, lambda: in_steps(loop, work, done))
 
-    ``digests`` caches the results by device and inode.
-    """
+
+def sha256_of(path: str) -> Generator[None, None, str]:
+    """Return a file's SHA-256, yielding after each chunk. It is read again only after it was written."""
     with open(path, "rb") as file:
         stat = os.fstat(file.fileno())
-        key = stat.st_dev, stat.st_ino
-        if key not in digests:
+        key = stat.st_dev, stat.st_ino, stat.st_size, stat.st_ctime_ns
+        if key not in _digests:
             digest = hashlib.sha256()
             while chunk := file.read(_CHUNK_BYTES):
                 digest.update(chunk)
-                yield True
-            digests[key] = digest.hexdigest()
-    return digests[key]
+                yield
+            _digests[key] = digest.hexdigest()
+    return _digests[key]

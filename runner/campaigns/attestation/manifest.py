@@ -11,7 +11,7 @@ import json
 import os
 import re
 import stat
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from contextlib import nullcontext, suppress
 from dataclasses import dataclass, field
@@ -27,6 +27,7 @@ from runner.campaigns.attestation import signatures
 from runner.campaigns.gate import folder as gates
 from runner.records import compression
 from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.records.running_programs import Running, RunningProgram
 
 FILE = "evidence.json"
 SIGNATURE = f"{FILE}.sig"
@@ -63,6 +64,12 @@ class InputUsage(_Part):
     runs: int
 
 
+class ProgramUsage(InputUsage):
+    """A node program. ``ran_as`` has the versions in which a node ran it; "" is an unnamed one."""
+
+    ran_as: list[str] = Field(default=[], exclude_if=lambda versions: not versions)
+
+
 class Machine(_Part):
     """A host that Seatrial ran on, with its number of runs."""
 
@@ -93,9 +100,9 @@ class Manifest(_Part):
     """The gate file, with its hash as ``sha256sum`` prints it."""
     scenarios: list[InputUsage]
     """The scenario files, with their hashes."""
-    programs: list[InputUsage]
-    """The node programs, including each of ``versions``. The built-in network is identified by Seatrial's
-    version.
+    programs: list[ProgramUsage]
+    """The node programs that ran, and those that commands and ``versions`` name. The built-in network is
+    identified by Seatrial's version.
     """
     machines: list[Machine]
     """The machines that Seatrial ran on."""
@@ -176,7 +183,7 @@ def _folder_metadata(path: Path, run_metadata: list[dict[str, Any]], *, is_gate:
         "answer": _optional_str(answer),
         "gate": gate_file,
         "scenarios": _count_runs(run_metadata, "scenarios"),
-        "programs": _count_runs(run_metadata, "programs"),
+        "programs": _programs(run_metadata),
         "machines": _count_runs(run_metadata, "machines"),
     }
 
@@ -343,7 +350,7 @@ def _hash_file(
     try:
         with stream, compression.decompressed(stream) if is_compressed else nullcontext(stream) as content:
             if is_journal and run_metadata is not None:
-                run_metadata.append(_journal_metadata(content))
+                run_metadata.append({**_journal_metadata(content), "running": _running(file.parent)})
                 content.seek(0)
             folder_content.files[name] = _sha256(content)
     except compression.CorruptFileError:
@@ -382,6 +389,29 @@ def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:
                 fields = {"name": machine["name"], "kernel": machine["kernel"], "processor": cpu}
                 metadata["machines"] = [{k: str(v) for k, v in fields.items()}]
     return metadata
+
+
+def _running(run: Path) -> list[RunningProgram]:
+    """Return the executables and scripts that a run's nodes were seen to run."""
+    with suppress(KeyError, TypeError, AttributeError):
+        running = Running.from_json(_read_json_object(RunDirectory(run).inputs)["running"])
+        return [program for program in running.programs if program.is_executed]
+    return []
+
+
+def _programs(run_metadata: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Merge the programs that the runs named with those that they ran."""
+    versions = defaultdict[tuple[str, str], set[str]](set)
+    merged = []
+    for metadata in run_metadata:
+        for program in metadata["running"]:
+            versions[program.name, program.sha256].add(program.version)
+        running = [_input_entry(program.name, program.sha256) for program in metadata["running"]]
+        merged.append({"programs": [*metadata["programs"], *running]})
+    return [
+        entry | ({"ran_as": sorted(ran_as)} if (ran_as := versions[entry["name"], entry["sha256"]]) else {})
+        for entry in _count_runs(merged, "programs")
+    ]
 
 
 def _input_entry(name: Any, sha256: Any) -> dict[str, Any]:

@@ -1,0 +1,1 @@
+"""Identifies the programs that the nodes really run, and whether an upgrade changed anything."""
