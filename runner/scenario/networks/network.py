@@ -73,6 +73,7 @@ NETWORK_KEYS = (
     "waive",
     "halt",
     "skip",
+    "skip_if_unsupported",
 )
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
