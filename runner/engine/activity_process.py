@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from runner.engine.clock import RunClock
+from runner.redaction import redact
 from runner.redaction.placeholders import reveal
 
 MODULE = "runner.chaostoolkit.activities"
@@ -30,6 +31,7 @@ ARGV = [sys.executable, "-P", "-c", _START]
 OPEN_WITHIN_S = 130.0
 RUN = "SEATRIAL_RUN"
 """Environment variable with the run directory; the default ``--run`` of live-network commands."""
+_KEYWORDS = frozenset({"status", "about"})
 GRACE_S = 5.0
 """Grace period after an activity's deadline, after which the worker is killed."""
 EXIT_TIMEOUT_S = 8.0
@@ -196,11 +198,20 @@ class ActivityProcess:
         assert process.stdout is not None
         for line in process.stdout:
             with suppress(ValueError):  # the worker was killed in the middle of a line
-                self._queue_event({"event": "beside", "answer": json.loads(line)})
+                self._queue_event({"event": "beside", "answer": _redacted(json.loads(line))})
         cause = _describe_exit(process.wait())
         short_log_path = os.path.join(*self._log.parts[-2:])
         reason = f"the activity worker process {cause}; see {short_log_path}"
         self._queue_event({"event": "beside", "process": process, "why": reason})
+
+
+def _redacted(value: Any) -> Any:
+    """Mask the run's secrets in a reply. The worker itself knows only those of Chaos Toolkit."""
+    if isinstance(value, dict):
+        return {key: item if key in _KEYWORDS else _redacted(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [_redacted(item) for item in value]
+    return redact(value) if isinstance(value, str) else value
 
 
 def _write(requests: queue.SimpleQueue[bytes | None], pipe: IO[bytes]) -> None:

@@ -10,11 +10,20 @@ from pathlib import Path
 
 from runner.redaction import IN_LOGS, REGISTRY, redact_log
 
+UNREDACTED = ".unredacted"
+"""A file that marks a folder whose logs may still hold credentials, as after the runner was killed."""
 _BLOCK = 1 << 18
 
 
 Shifts = list[tuple[int, int]]
 """For each changed line: the former offset of its end, and how many bytes that end has moved."""
+
+
+def mark_unredacted(folder: Path) -> None:
+    """Keep reports from quoting the logs in ``folder`` until ``redact_logs`` has run."""
+    if REGISTRY or IN_LOGS:
+        with suppress(OSError):
+            (folder / UNREDACTED).touch()
 
 
 def redact_logs(folder: Path) -> dict[str, Shifts]:
@@ -30,6 +39,8 @@ def redact_logs(folder: Path) -> dict[str, Shifts]:
         with suppress(OSError):
             if path.is_file() and not path.is_symlink() and _may_contain_credential(path):
                 shifts[str(path)] = _rewrite(path)
+    with suppress(OSError):
+        (folder / UNREDACTED).unlink()
     return shifts
 
 

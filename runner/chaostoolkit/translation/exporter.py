@@ -18,6 +18,7 @@ from runner.chaostoolkit.step_arguments import arguments_of, unescape_dollars
 from runner.chaostoolkit.translation.definitions import inline_definitions, mentions
 from runner.chaostoolkit.translation.omission import Omission
 from runner.chaostoolkit.translation.step_order import in_order, without
+from runner.redaction.placeholders import PLACEHOLDER, labels_in, variable_of
 from runner.scenario.document.chaostoolkit_settings import variables
 from runner.scenario.model import Scenario, Step
 from runner.scenario.timeline.steps import TIMELINE_ONLY
@@ -79,11 +80,44 @@ def export(scenario: Scenario) -> ExportResult:
         "method": list(exporter.method()),
         "rollbacks": [seatrial_activity("action", "heal", "actions.heal"), *scenario.chaostoolkit.rollbacks],
     }
+    for label in labels_in(experiment):
+        exporter.omit(f"secret '{label}'", f"set {variable_of(label)} when you run the experiment")
+    experiment = _with_secrets_from_environment(experiment)
     if exporter.left_out:
         omissions = [{"what": item.what, "why": item.why} for item in exporter.left_out]
         experiment["extensions"] = [{"name": "seatrial", "left_out": omissions}]
     plain_experiment = json.loads(json.dumps(experiment))  # a deep copy that has only JSON types
     return ExportResult(plain_experiment, tuple(exporter.left_out))
+
+
+def _with_secrets_from_environment(experiment: dict[str, Any]) -> dict[str, Any]:
+    """Make Chaos Toolkit read from the environment the placeholders that Seatrial's own code never sees."""
+    variables: dict[str, Any] = {}
+
+    def convert(value: Any, is_source: bool) -> Any:
+        if isinstance(value, list):
+            return [convert(item, False) for item in value]
+        if isinstance(value, dict):
+            if str(value.get("module")).startswith(MODULES):
+                return value
+            if is_source and value.get("type") == "env":  # a default cannot come from another variable
+                return {key: item for key, item in value.items() if not labels_in(item)}
+            return {key: convert(item, is_source and "type" not in value) for key, item in value.items()}
+        if not isinstance(value, str):
+            return value
+        if is_source and (match := PLACEHOLDER.fullmatch(value)):
+            return {"type": "env", "key": variable_of(match[1])}
+        variables.update(
+            {f"secret_{one}": {"type": "env", "key": variable_of(one)} for one in labels_in(value)}
+        )
+        return PLACEHOLDER.sub(r"${secret_\1}", value)
+
+    converted = {
+        key: convert(value, key in ("configuration", "secrets")) for key, value in experiment.items()
+    }
+    if variables:
+        converted["configuration"] = {**variables, **converted.get("configuration", {})}
+    return converted
 
 
 def seatrial_activity(

@@ -11,7 +11,7 @@ from typing import Any
 
 from faults.agent.monitor.logs.container_logs import size_of
 from runner.records.log_times import EXCERPT_SUFFIX, Growth, write_log_times
-from runner.redaction.log_files import redact_logs
+from runner.redaction.log_files import mark_unredacted, redact_logs
 
 POLL_S = 0.05
 POLL_PER_LOG_S = 0.001
@@ -31,6 +31,7 @@ class LogArchive:
 
     def watch(self, node: str, log: Path) -> bool:
         """Record the growth of a log if it is written directly into the folder; return whether it is."""
+        mark_unredacted(self._folder)
         is_inside = log.parent in self._folder_variants and not log.is_symlink()
         if is_inside:
             self._paths[node] = str(self._folder / log.name)

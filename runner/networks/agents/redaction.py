@@ -6,12 +6,14 @@ import json
 from typing import Any
 
 from faults.agent.excerpt import CUT, END
-from runner.redaction import REGISTRY
+from runner.redaction import IN_LOGS, REGISTRY
 
 _MARKS = (json.dumps(CUT)[1:-1].encode(), CUT.encode())
 _DOCUMENTS = frozenset({"body", "bodies"})
 """Fields with responses that are parsed later."""
 _MESSAGES = frozenset({"why", "text", "last", "last_words", "error", "ids"})
+_ERRORS = frozenset({"why", "last_words", "error"})
+"""Messages from which no fact is read, so a deployment's secrets can be masked too."""
 _REASONS = frozenset({"refused", "unknown", "unsent"})
 """Fields whose keys are messages."""
 _VERBATIM = frozenset({"pattern", "out", "argv", "env", "octets", "post"})
@@ -25,7 +27,7 @@ def parse(line: bytes) -> Any:
     registered and the line has no such marker, the message is returned as it is.
     """
     message = json.loads(line)
-    needs_redaction = bool(REGISTRY) or any(mark in line for mark in _MARKS)
+    needs_redaction = bool(REGISTRY or IN_LOGS) or any(mark in line for mark in _MARKS)
     return _redacted(message, field="") if needs_redaction else message
 
 
@@ -40,6 +42,7 @@ def _redacted(value: Any, field: str) -> Any:
     if field in _VERBATIM:
         return value
     if isinstance(value, str):
+        value = IN_LOGS.text(value) if field in _ERRORS else value
         return REGISTRY.document(value) if field in _DOCUMENTS else _redact_string(value, field in _MESSAGES)
     if isinstance(value, list):
         return [_redacted(item, field) for item in value]
@@ -47,7 +50,9 @@ def _redacted(value: Any, field: str) -> Any:
         return value
     result: dict[str, Any] = {}
     for key, item in value.items():
-        unique_key = redacted_key = _redact_string(key, is_message=field in _REASONS)
+        unique_key = redacted_key = _redact_string(
+            IN_LOGS.text(key) if field in _REASONS else key, is_message=field in _REASONS
+        )
         # Keys that differed only in the removed text get a number, so that no value is overwritten.
         copies = 1
         while unique_key in result:

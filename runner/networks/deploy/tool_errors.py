@@ -41,7 +41,12 @@ class ToolErrors:
         """Mask the contents of the Secrets among these objects, but no object's name or image."""
         secret_values.register_kubernetes(objects)
         self.show(str((manifest.get("metadata") or {}).get("name")) for manifest in objects)
-        self.show(container["image"] for container in _containers(list(objects)))
+        for container in _containers(list(objects)):
+            self.show([container["image"]])
+            with suppress(TypeError, AttributeError):  # the API server reports a malformed container
+                secret_values.register_variables(
+                    {variable.get("name"): variable.get("value") for variable in container.get("env") or ()}
+                )
         for secret in (manifest for manifest in objects if manifest["kind"] == "Secret"):
             self.hide([secret.get("data"), secret.get("stringData")])
             for encoded in _strings(secret.get("data")):

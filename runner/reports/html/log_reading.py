@@ -12,6 +12,7 @@ from faults.agent.monitor.logs.container_logs import parse_timestamp, strip_esca
 from runner.judge.state.occurrences import Event
 from runner.records.log_times import EXCERPT_SUFFIX, read_log_times
 from runner.redaction import IN_LOGS, MASK, REGISTRY
+from runner.redaction.log_files import UNREDACTED
 from runner.reports.formatting import clean
 from runner.reports.html.log_clock import LogClock
 
@@ -96,7 +97,7 @@ class NodeLogs:
     def _path(self, node: str) -> Path | None:
         """Find a node's log. Links are not followed, because their targets have not been redacted."""
         paths = (self._folder / f"{node}{suffix}" for suffix in (EXCERPT_SUFFIX, ".log"))
-        if "/" in node or self._folder.is_symlink():
+        if "/" in node or self._folder.is_symlink() or (self._folder / UNREDACTED).exists():
             return None
         return next((path for path in paths if not path.is_symlink() and path.is_file()), None)
 
