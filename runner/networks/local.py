@@ -70,7 +70,7 @@ class LocalDriver:
         self._build_topology()
         log_path = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run, folder)
-        self._agent, read_fd, write_fd = _start_agent(self._state, log_path)
+        self._agent, read_fd, write_fd = _start_agent(self._state, self._run, log_path)
         # A fleet connects the runner to its agents. Here, one agent on this host has all nodes.
         self.link = Fleet(on_event)
         self.link.place({node.name: HOST for node in self.nodes})
@@ -460,7 +460,9 @@ class LocalDriver:
         wait_ready(self, group, self._while_waiting, self._base)
 
 
-def _start_agent(state_folder: Path | None, log_path: Path) -> tuple[subprocess.Popen[bytes], int, int]:
+def _start_agent(
+    state_folder: Path | None, run: Path, log_path: Path
+) -> tuple[subprocess.Popen[bytes], int, int]:
     """Start the agent; return its process, a descriptor to read from it, and a descriptor to write to it.
 
     The agent keeps its undo records in ``state_folder``, and its stderr goes to ``log_path``.
@@ -471,7 +473,7 @@ def _start_agent(state_folder: Path | None, log_path: Path) -> tuple[subprocess.
     with log_path.open("wb") as log:
         # -E and -s make Python ignore the user's PYTHON* variables and site-packages.
         agent = subprocess.Popen(
-            [sys.executable, "-E", "-s", str(AGENT), *state_args],
+            [sys.executable, "-E", "-s", str(AGENT), *state_args, "--within", str(run)],
             stdin=agent_stdin,
             stdout=agent_stdout,
             stderr=log,

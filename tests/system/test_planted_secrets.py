@@ -56,7 +56,7 @@ nodes:
   versions:
     v2: {run: [./node.sh, $name, $run/mock, {env: VERSION_RUN}], env: {H: {env: VERSION_ENV}}}
 observe:
-  - {http: /status, headers: {Authorization: Bearer %(header)s}, facts: {height: height, echo: echo}}
+  - {http: /status, headers: {X-Mnemonic: %(header)s}, facts: {height: height, echo: echo}}
   - {http: /status, token: {env: TOKEN}, facts: {other: echo}}
 """
 SCENARIO = """
@@ -148,7 +148,7 @@ def test_a_signed_gate_publishes_no_secret_and_a_replay_asks_for_them(tmp_path):
         "rpc": f"https://me:{SECRETS['url_param']}@example.invalid/",
     }
     flags = [f"--param={name}={value}" for name, value in params.items()]
-    outputs = ["--junit=runs/junit.xml", "--markdown=step.md", "--export=ecs:events.jsonl", "--verbose"]
+    outputs = ["--junit=runs/junit.xml", "--markdown=step.md", "--export=ecs:events.jsonl"]
     code, output = seatrial("gate", "gate.yaml", *flags, *outputs, "--allow-exec", "--sign=signer", **variables)
     assert code == 0, output
     (gate,) = tmp_path.glob("runs/*/")

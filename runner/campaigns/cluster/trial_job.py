@@ -16,7 +16,11 @@ from typing import TYPE_CHECKING, Any
 
 from runner.campaigns.cluster import pod_entrypoint, uploads
 from runner.campaigns.errors import SetupError
+<<<<<<< ours
 from runner.redaction import placeholders
+=======
+from runner.records.private_folders import make_output_folder, make_private
+>>>>>>> theirs
 
 if TYPE_CHECKING:
     from runner.networks.deploy.config import Deploy
@@ -166,10 +170,10 @@ def _extract(tar: tarfile.TarFile, member: tarfile.TarInfo, directory: Path) -> 
 
 def _create_unique_directory(out: Path, name: str) -> Path:
     """Create a directory with this name, adding a numeric suffix if it exists."""
-    out.mkdir(parents=True, exist_ok=True)
+    make_output_folder(out)
     for number in itertools.count(1):
         path = out / (name if number == 1 else f"{name}-{number}")
         with contextlib.suppress(FileExistsError):
-            path.mkdir()
+            make_private(path)
             return path
     raise AssertionError

@@ -21,7 +21,11 @@ from typing import Any
 import runner
 from runner.engine.control.client import ControlClient, ControlError, is_listening
 from runner.engine.stop_signals import LEADER, Stop
+<<<<<<< ours
 from runner.redaction import placeholders
+=======
+from runner.records.ci_logs import without_commands
+>>>>>>> theirs
 
 POLL_INTERVAL_S = 0.05
 FINISH_WITHIN_S = 60.0
@@ -86,7 +90,7 @@ class RunProcess(ControlClient):
         self.run = Path(message.get("run", self.run))
         self.outcome = message.get("over", self.outcome)
         if "note" in message:
-            print(message["note"], file=sys.stderr, flush=True)
+            print(without_commands(message["note"]), file=sys.stderr, flush=True)
 
     def wait(self, timeout_s: float | None = None) -> bool:
         """Wait until the subprocess has exited and its outcome is known; return False on timeout."""
