@@ -16,11 +16,8 @@ from typing import TYPE_CHECKING, Any
 
 from runner.campaigns.cluster import pod_entrypoint, uploads
 from runner.campaigns.errors import SetupError
-<<<<<<< ours
-from runner.redaction import placeholders
-=======
 from runner.records.private_folders import make_output_folder, make_private
->>>>>>> theirs
+from runner.redaction import placeholders
 
 if TYPE_CHECKING:
     from runner.networks.deploy.config import Deploy

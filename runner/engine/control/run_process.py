@@ -21,11 +21,8 @@ from typing import Any
 import runner
 from runner.engine.control.client import ControlClient, ControlError, is_listening
 from runner.engine.stop_signals import LEADER, Stop
-<<<<<<< ours
-from runner.redaction import placeholders
-=======
 from runner.records.ci_logs import without_commands
->>>>>>> theirs
+from runner.redaction import placeholders
 
 POLL_INTERVAL_S = 0.05
 FINISH_WITHIN_S = 60.0
