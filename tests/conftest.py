@@ -51,6 +51,8 @@ def isolated_secrets() -> Iterator[None]:
     if "runner.redaction" in sys.modules:
         sys.modules["runner.redaction"].REGISTRY.clear()
         sys.modules["runner.redaction"].IN_LOGS.clear()
+    if "runner.redaction.placeholders" in sys.modules:
+        sys.modules["runner.redaction.placeholders"].VALUES.clear()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

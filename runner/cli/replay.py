@@ -27,19 +27,29 @@ def replay(
     out: Annotated[
         Path, typer.Option("--out", metavar="DIR", help="Directory in which to create run directories.")
     ] = Path("runs"),
+    params: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--param", metavar="NAME=VALUE", help="Give a secret again, which the run did not store."
+        ),
+    ] = None,
     allow_exec: AllowExec = False,
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
 ) -> None:
     """Rerun a trial with the same scenario, seed and target nodes."""
+    from runner.api.loading import require_secrets
     from runner.cli.shared.trial_results import TrialOptions, finish
     from runner.cli.shared.trial_runner import run_trial
     from runner.engine.replay import recorded_choices
 
     folder = inputs.run_folder(run)
     events = inputs.read_events(folder)
-    scenario = inputs.stored_scenario(folder, allow_exec=allow_exec)
+    scenario = inputs.stored_scenario(folder, allow_exec=allow_exec, params=params or ())
+    with inputs.exit_on_input_error():
+        flags = ["--out", str(out), *["--allow-exec"] * allow_exec]
+        require_secrets(scenario, ["seatrial", "replay", str(run), *flags])
     options = TrialOptions(
         out=out,
         seed=next((int(e["seed"]) for e in events if e["event"] == "run"), None),

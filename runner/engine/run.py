@@ -12,7 +12,7 @@ import shutil
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
@@ -39,7 +39,7 @@ from runner.records.events.writing import emit
 from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import DirectoryError, RunDirectory, folder_name
 from runner.records.verdict import Verdict
-from runner.scenario.document.chaostoolkit_settings import without_secrets
+from runner.redaction import placeholders
 from runner.scenario.loader import load
 from runner.scenario.model import Scenario
 
@@ -133,7 +133,7 @@ def run_scenario(
             BAD_INPUT, "the scenario's timeline cannot be planned", problems=tuple(map(str, error.problems))
         )
     directory = RunDirectory.named(out, options.name or folder_name(scenario.name))
-    directory.write_scenario(replace(scenario, resolved=without_secrets(scenario.resolved)))
+    directory.write_scenario(scenario)
     directory.write_plan(as_json(plan))
     inputs = InputHashes(scenario)
     inputs.record_start(directory)
@@ -166,6 +166,9 @@ def _scenario_to_run(scenario: Scenario, options: RunOptions) -> Scenario | Outc
     """Return the scenario as these options will run it, or the outcome that rejects it as bad input."""
     if not options.allow_exec and (forbidden := exec_problems(scenario)):
         return Outcome(BAD_INPUT, "external programs are not allowed", problems=tuple(map(str, forbidden)))
+    if labels := placeholders.missing(scenario.secrets):
+        return Outcome(BAD_INPUT, "secrets are missing", problems=(placeholders.request(labels),))
+    placeholders.VALUES.update({label: value or "" for label, value in scenario.secrets.items()})
     # ``unavailable`` reports the custom predicates that were not loaded with the scenario. Load it again, now
     # that ``allow_exec`` is known.
     if scenario.unavailable:
@@ -298,9 +301,7 @@ def _write_results(live: LiveRun, scenario: Scenario, directory: RunDirectory, v
     try:
         # An external controller has changed the scenario, so store the version that was judged.
         if live.scenario_to_judge is not scenario:
-            directory.write_scenario(
-                replace(live.scenario_to_judge, resolved=without_secrets(live.scenario_to_judge.resolved))
-            )
+            directory.write_scenario(live.scenario_to_judge)
         if live.scenario_to_judge is not scenario or (live.is_up and live.scheduler.plan.declared_nodes):
             directory.write_plan(as_json(live.scheduler.plan))
         directory.write_verdict(verdict)

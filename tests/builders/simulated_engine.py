@@ -257,6 +257,7 @@ def simulated_run(
     early: str = "",
     needs_all_checks: bool = False,
     watches_deadline: bool = False,
+    gate_needs: Any = None,
     **written: Any,
 ):
     """A run of a scenario with these keys, brought up."""
@@ -288,6 +289,7 @@ def simulated_run(
         early=early,
         needs_all_checks=needs_all_checks,
         watches_deadline=watches_deadline,
+        gate_needs=gate_needs,
     ) as live:
         live.bring_up()
         yield SimulatedRun(live, hosts, clock, journal)
