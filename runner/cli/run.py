@@ -21,6 +21,7 @@ from runner.cli.shared.options import (
     Files,
     Image,
     JsonFlag,
+    Junit,
     KeepFailed,
     NetworkFile,
     NoColor,
@@ -111,10 +112,7 @@ def run(
             "Default: 30s for local networks, otherwise 45s.",
         ),
     ] = None,
-    junit: Annotated[
-        Path | None,
-        typer.Option("--junit", metavar="FILE", help="Also write a JUnit report of all trials to this file."),
-    ] = None,
+    junit: Junit = None,
     dry_run: Annotated[
         bool, typer.Option("--dry-run", help="Print the planned faults and targets without running.")
     ] = False,

@@ -38,6 +38,7 @@ from runner.engine.observe.logs import LogFollower
 from runner.engine.observe.polling import Observation
 from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.preflight import PreflightError, check_hosts
+from runner.engine.programs.watch import ProgramWatch
 from runner.engine.quiet_period import QUIET_TICK_S, QuietPeriods
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import INTERACTIVE_LEAD_S, Scheduler
@@ -70,6 +71,7 @@ from runner.records.events.run import (
 from runner.records.events.writing import Write, emit
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
+from runner.records.running_programs import SAME_CANDIDATE
 from runner.records.standard_checks import Derived
 from runner.redaction import IN_LOGS
 from runner.scenario.checks.standard_checks import bind
@@ -169,6 +171,8 @@ class LiveRun:
         self.readiness = Readiness(
             self.driver, self.clock, self.write, self.fail, Path(self._scenario.folder)
         )
+        self.programs = ProgramWatch(self, self._scenario.folder, directory.path)
+        self._refuses_same = gate_needs is not None and not gate_needs.get("allows_same")
         self._genesis = Genesis(self.driver, self.clock, self.watch.facts)
         self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
         log = directory.logs / "activities.log"
@@ -225,6 +229,7 @@ class LiveRun:
         self.watch.feed(record)
         self._extension.feed(record)
         self.observation.follow(record)
+        self.programs.follow(record)
         if self._listener is not None:
             self._listener(record)
 
@@ -444,8 +449,12 @@ class LiveRun:
 
     def _tick(self) -> None:
         self._keep_observing()
+        self.programs.poll()
         if self.clock.zero is None:  # the steady state has not been reached
             self._steady_state.check()
+        elif self._refuses_same and self.programs.is_candidate_same(self.scheduler.plan):
+            self._gate_check.gaps.append(SAME_CANDIDATE)
+            self.end("abort", SAME_CANDIDATE.text, "unjudgeable")
         else:
             self._advance_timeline()
 
@@ -495,6 +504,8 @@ class LiveRun:
 
         ``learnt`` holds the values that were measured in the steady state.
         """
+        if not self.programs.has_baseline():
+            return  # the next tick calls again
         event: SteadyEvent = {"t": now, "zero": now, "learnt": learnt}
         if self._phase:
             event["phase"] = self._phase
@@ -769,6 +780,7 @@ class LiveRun:
         if self.is_up and not (self.is_abandoned or self.agent_lost):
             halted = self.watch.possibly_halted(self.agent_events.runs, is_aborted=self.ended_by == "abort")
             self.logs.journal_fatal_lines(halted)
+            self.programs.inspect_last(self._keep_lease)
         self.journal_containers(final=True)
         return unhealed
 
@@ -781,6 +793,7 @@ class LiveRun:
             self._control = None
         self.activities.close()
         self.readiness.close()
+        self.programs.close()
         leftovers = self.driver.close() if self._is_driver_opened else []
         self._log_archive.close()
         return leftovers

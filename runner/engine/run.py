@@ -236,6 +236,8 @@ def _heal_and_judge(
             stop_each_version(live, live.scenario_to_judge)
     if not keeps_network:
         leftovers = live.tear_down()  # this list of leftovers is more reliable than the heal's
+    if live.is_up:
+        inputs.running = live.programs.record(live.scheduler.plan)
     inputs.record_end(directory)
     live.finish(leftovers + rollback_failures, kept=keeps_network)
 

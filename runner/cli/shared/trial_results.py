@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 import typer
 
-from runner.api import manifest
+from runner.api import manifest, output
 from runner.api.trial import TrialResult as TrialResult
 from runner.api.trial import duration_s
 from runner.api.trial import placeholder_verdict as placeholder_verdict
@@ -97,11 +97,7 @@ def _write_junit(file: Path, results: list[TrialResult], out: Path) -> None:
         duration_s(inputs.read_events(folder)) if (folder / "journal.jsonl").is_file() else 0.0
         for folder in folders
     ]
-    try:
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(junit(verdicts, took_s=durations, folders=folders), encoding="utf-8")
-    except OSError as error:
-        console.note(f"seatrial: {file} could not be written: {error.strerror}")
+    output.write(file, junit(verdicts, took_s=durations, folders=folders))
 
 
 def _report(results: list[TrialResult], options: TrialOptions) -> None:
