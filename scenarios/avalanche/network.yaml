@@ -27,3 +27,4 @@ observe:
 workload: {send: {use: evm, http: /ext/bc/C/rpc, ports: {http: 9650}, key: {file: funder.key}}, rate: 5/s}
 waive: {check: available, steps: [partition, isolate, pause],
   reason: Snowman rarely wins 20 polls in a row while a fifth of the stake is silent}
+skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -18,3 +18,4 @@ operations:
   remove-validator: {command: [python3, ./power.py, $data, 0], timeout: 60s, stake: 0, undo: add-validator}
   raise-power: {command: [python3, ./power.py, $data, 3], timeout: 60s, stake: 3, undo: add-validator}
   add-validator: {command: [python3, ./power.py, $data, 1], timeout: 60s, stake: 1}
+skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -30,3 +30,4 @@ nodes:
   versions:
     new: {run: [$new, start, --home, $data, --p2p.persistent_peers, $peers, --p2p.pex=false, --minimum-gas-prices, 0stake]}
 halt: {when: {log: 'NEEDED at height: $halt'}, within: 2m}
+skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -21,3 +21,4 @@ nodes:
   ready: {port: 2379}
 workload: {send: etcd, rate: 20/s}
 waive: {check: never_back, steps: power_loss, reason: a member may report an older revision until it has replayed its log}
+skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -13,3 +13,4 @@ nodes:
   versions:
     new: {run: [$new, --name, $name, --data-dir, $data, --listen-peer-urls, http://$address:2380]}
 workload: {send: etcd, rate: 20/s}
+skip_if_unsupported: [power-loss]  # the standard gate needs root for it

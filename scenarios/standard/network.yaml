@@ -8,3 +8,4 @@ workload:
   send: transactions
   rate: 20/s
   find: {http: /blocks/$height, ports: {status: 7001}, value: $key, within: 10s}
+skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -125,7 +125,8 @@ class SeriesFields(Values):
     installs that version, by default on all groups that declare it."""
     optional: bool = False
     """Whether to leave the scenario out if the network or a host cannot support it, for example for lack of
-    nodes, a fact or a start command. The decision gives the reason. Any other problem is still an error."""
+    nodes, a fact or a start command. The decision gives the reason. Any other problem is still an error.
+    With ``candidate``, a host's gap also needs ``skip_if_unsupported`` in the network file."""
     instead: bool = False
     """Whether the entry only stands in for the one above it, and runs if the network cannot support that."""
     network: str | None = None
@@ -203,7 +204,8 @@ class GateFields(Values):
     candidate: bool = False
     """Whether to test one release as the standard gate does: every trial begins with an upgrade to the
     network's last version, the rules ``stops`` and ``checks`` apply, a failed scenario is repeated on the
-    previous version, and ``--jobs`` defaults to ``auto``. Needs format 2, and one network."""
+    previous version, and ``--jobs`` defaults to ``auto``. Needs format 2, and one network. The gate
+    stops before its first fault if it would check no work, or lacks a quorum, a data folder or a capability."""
     scenarios: Annotated[list[SeriesFields], Field(min_length=1)]
     """Scenarios to run."""
     baseline: str | None = None

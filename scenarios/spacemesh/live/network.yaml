@@ -37,3 +37,4 @@ nodes:
     run: [go-spacemesh, -c, $data/node.json, -d, $data, --listen, /ip4/$address/tcp/7513, --bootnodes, $boot, --min-peers, $(smeshers-1)]
     ports: {p2p: 7513}
     ready: {port: 9094, within: 90s}
+skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -242,6 +242,8 @@ def test_a_planned_halt_is_the_only_way_to_the_candidate(tmp_path):
         {"halt": HALT, "nodes": {"count": 4, "run": ["old"]}},
         {"skip": {"resink": "why"}},
         {"skip": ["resync"]},
+        {"skip_if_unsupported": ["power_loss"]},
+        {"skip_if_unsupported": {"power-loss": "why"}},
     ],
 )
 def test_a_mistake_in_the_gate_settings_is_one_error_in_the_network_file(tmp_path, keys):
@@ -288,11 +290,11 @@ def test_only_a_power_loss_gets_the_time_to_make_lost_blocks_again(tmp_path):
     assert deadlines == {"resync": 8, "power-loss": 68}
 
 
-def test_availability_is_checked_with_the_default_quorum(tmp_path):
+def test_availability_is_checked_on_a_single_node_without_a_quorum(tmp_path):
     observe = {"http": "/", "ports": {"api": 80}, "facts": {"height": "height"}}
-    loaded = read(tmp_path, only(tmp_path, "crash-f.yaml"), observe=observe)
-    assert "available" not in {one.check for one in standard_checks(loaded.scenarios["crash-f"]).not_checked}
-    assert len(loaded.gate.caveats) == 1
+    loaded = read(tmp_path, only(tmp_path, "clock-skew"), observe=observe, nodes=NODES | {"count": 1})
+    (scenario,) = loaded.scenarios.values()
+    assert "available" not in {one.check for one in standard_checks(scenario).not_checked}
 
 
 def test_a_mistake_in_a_copied_scenario_is_reported_at_its_line(tmp_path):
