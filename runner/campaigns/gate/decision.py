@@ -12,6 +12,7 @@ from typing import Literal
 
 from runner.campaigns.gate import coverage, damage, rules
 from runner.campaigns.gate.candidate import rules as candidate_rules
+from runner.campaigns.gate.candidate import sameness
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Baseline, Gate, Result
@@ -75,6 +76,7 @@ def decide(
             checked_rules.append(liveness)
     if gate.candidate:
         checked_rules += candidate_rules.unmet(gate, results, interrupted)
+        checked_rules += sameness.rules(results, allows_same=gate.candidate.allows_same)
     checked_rules.append(rules.inconclusive(gate, results))
     for name in gate.rules.never:
         checked_rules.append(rules.never(name, tallies, [*results, *interrupted]))

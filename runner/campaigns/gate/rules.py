@@ -313,7 +313,7 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
             "detected; name its script or folder in the node command"
         )
     elif counted:
-        programs = sorted({str(program) for identity in reference.values() for program in identity.programs})
+        programs = sorted({name for identity in reference.values() for name in identity.program_names()})
         release = ", ".join(programs) or "programs not recorded"
         rule.support.append(f"unchanged in {count(len(counted), 'trial')}: {release}")
     if counted:
@@ -372,6 +372,8 @@ def _trial_input_gaps(result: Result, expected: Identity) -> Iterator[str]:
     replaced_files = [name for name, file in (result.identity.files or {}).items() if file.replaced]
     if replaced_files:
         yield f"{short_list(replaced_files)} changed while {result.trial} ran"
+    elif replaced := result.identity.running.replaced:
+        yield f"{short_list(replaced)} changed while {result.trial} ran"
 
 
 def _series_input_gaps(tallies: Sequence[Tally]) -> Iterator[str]:
