@@ -22,7 +22,9 @@ from runner.cli.shared.options import (
     Image,
     Jobs,
     JsonFlag,
+    Junit,
     KeepFailed,
+    Markdown,
     NetworkFile,
     NoColor,
     Params,
@@ -80,13 +82,8 @@ def gate(
         bool,
         typer.Option("--allow-same", help="Accept a candidate that is identical to the previous version."),
     ] = False,
-    junit: Annotated[
-        Path | None, typer.Option("--junit", metavar="FILE", help="Also write a JUnit report to this file.")
-    ] = None,
-    markdown: Annotated[
-        Path | None,
-        typer.Option("--markdown", metavar="FILE", help="Append the decision to this Markdown file."),
-    ] = None,
+    junit: Junit = None,
+    markdown: Markdown = None,
     sign: Sign = None,
     export: Export = [],  # noqa: B006 - typer copies it
     allow_exec: AllowExec = False,
