@@ -76,7 +76,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         incidents=verdict.incidents,
         containers=unexcused(verdict.containers),
         damage=damage_in(verdict),
-        waivers=verdict.waivers,
+        waivers=() if cause == "unsupported" else verdict.waivers,
         not_checked=verdict.not_checked,
         has_standard_checks=any(one.standard for one in verdict.expectations),
         is_idle=is_idle(verdict),
