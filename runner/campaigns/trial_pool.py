@@ -22,7 +22,7 @@ from runner.campaigns.trial_results import read_result
 from runner.engine.trial_request import TrialRequest
 from runner.networks.existing_base import FoundDriver
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
-from runner.records.run_directory import DirectoryError
+from runner.records.run_directory import DirectoryError, require_space
 
 LOCK_EXPIRY_S = FoundDriver.lease_s + 10
 """How long a killed trial may keep an existing network locked: its lease plus the time to heal."""
@@ -151,6 +151,8 @@ class TrialPool:
 
     def _begin(self, trial: GateTrial, request: TrialRequest, network: str) -> None:
         """Record a trial, then start its process. Raises DirectoryError."""
+        if self.folder:  # the campaign then stops, and can be resumed without having spent a trial
+            require_space(self.folder)
         attempt = self._record(trial, request.options.name, network)
         self.running[trial] = attempt, network
         try:

@@ -9,13 +9,17 @@ from itertools import chain
 from typing import Any
 
 from runner.records.journal import JournalError, Reader, Writer
-from runner.records.run_directory import RunDirectory
+from runner.records.run_directory import DirectoryError, RunDirectory, require_space
 
 CHECK_INTERVAL_S = 1.0
+_OWN_EVENTS = frozenset({"run", "problem", "heal", "healed", "end", "kept"})
 
 
 class JournalRecorder:
-    """A run's journal. Events that cannot be written stay in memory, so they can still be judged."""
+    """A run's journal, which takes no more evidence once the run directory has failed.
+
+    Local nodes keep their data there, so what they do from then on says nothing about the release.
+    """
 
     def __init__(self, directory: RunDirectory, while_reading: Callable[[], None] = lambda: None) -> None:
         self._directory, self._while_reading = directory, while_reading
@@ -23,22 +27,35 @@ class JournalRecorder:
         self._file = os.open(directory.journal, os.O_RDONLY | os.O_CLOEXEC)
         """Keeps the journal readable if it is unlinked."""
         self._unwritten: list[Mapping[str, Any]] = []
+        self._is_writable = True
         self._checked_at = 0.0
         self.lost = ""
-        """Why the journal can no longer be written."""
+        """Why the run directory has failed."""
 
     def write(self, event: Mapping[str, Any]) -> None:
-        """Append an event, or keep it in memory after a disk error, which is recorded in ``lost``.
+        """Append an event. After a failure, record only how the run ends; in memory, if need be."""
+        try:
+            # Checked before each event, because a node's exit may be the first sign of a full disk.
+            require_space(self._directory.path)
+        except DirectoryError as error:
+            self.lost = self.lost or str(error)
+        if self.lost or not self._append(event):
+            self._write_after_failure(event)
 
-        Once one event is in memory, all later ones are too, so that their order is preserved.
-        """
-        if not self._unwritten:
-            try:
+    def _write_after_failure(self, event: Mapping[str, Any]) -> None:
+        if event["event"] == "end":  # whatever the run made of the events that are left out here
+            event = {**event, "why": "error", "detail": self.lost, "cause": "", "remedy": "", "gaps": []}
+        if event["event"] in _OWN_EVENTS and not self._append(event):
+            self._unwritten.append(event)
+
+    def _append(self, event: Mapping[str, Any]) -> bool:
+        """Return whether the event was written. After one error, none is: its line may be cut off."""
+        try:
+            if self._is_writable:
                 self._journal.write(event)
-                return
-            except JournalError as error:
-                self.lost = self.lost or str(error)
-        self._unwritten.append(event)
+        except JournalError as error:
+            self.lost, self._is_writable = self.lost or str(error), False
+        return self._is_writable
 
     def directory_problem(self) -> str:
         """Return why the run directory is unusable, or "". Checks at most once a second."""

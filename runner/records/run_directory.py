@@ -14,6 +14,8 @@ from runner.records.compression import exists
 from runner.records.private_folders import make_output_folder, make_private
 from runner.records.verdict import Verdict
 
+MIN_FREE_BYTES, MIN_FREE_SHARE = 128 << 20, 0.05
+"""A disk is full below the smaller of these. A node can fail early, if it preallocates its files."""
 _NUMBER = re.compile(r"(0o[0-7]+|[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?)\Z")
 
 
@@ -49,6 +51,7 @@ class RunDirectory:
         folder = Path(out)
         try:
             make_output_folder(folder)
+            require_space(folder)
             for number in range(1, 1000):
                 path = folder / (base if number == 1 else f"{base}-{number}")
                 try:
@@ -143,6 +146,19 @@ class RunDirectory:
         except OSError as e:
             temporary.unlink(missing_ok=True)
             raise DirectoryError(f"{path}: cannot be written: {e.strerror}") from None
+
+
+def require_space(folder: Path) -> None:
+    """Raise DirectoryError if a folder's disk is so full that a node's write may fail."""
+    try:
+        disk = os.statvfs(folder)
+    except OSError:  # a write reports what is wrong with the folder
+        return
+    free_bytes = disk.f_bavail * disk.f_frsize
+    is_full = free_bytes < min(MIN_FREE_BYTES, MIN_FREE_SHARE * disk.f_blocks * disk.f_frsize)
+    if is_full or (disk.f_files and not disk.f_favail):
+        left = f"{free_bytes >> 20} MiB" if is_full else "no inodes"
+        raise DirectoryError(f"{folder}: the output disk is full ({left} left); free some space")
 
 
 def folder_name(name: str, moment: time.struct_time | None = None) -> str:

@@ -48,7 +48,7 @@ def test_full_disk_ends_the_trial_with_partial_results(trial, scenario, tmp_path
                 pass
         ended = live.end(40)
         assert ended.code == 4, str(ended)
-        assert "No space left on device" in str(ended.verdict["reasons"])
+        assert "the output disk is full" in str(ended.verdict["reasons"])
         assert [e["verdict"] for e in ended.verdict["expectations"]] == ["held"]
     finally:
         subprocess.run(["umount", "-l", str(disk)], check=False)
