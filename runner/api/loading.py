@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -11,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from runner.api.errors import InputError, RunError
 from runner.api.output import note
+from runner.redaction.names import may_name_secret
 
 if TYPE_CHECKING:
     from runner.campaigns.gate.gate_file import LoadedGate
@@ -222,7 +224,9 @@ def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
     for text in texts:
         name, equals, value = text.partition("=")
         if not equals or not (name := name.strip()):
-            raise InputError(f"{option} {text}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
+            first_word = re.split(r"[\s:]", text)[0]
+            shown = f"{first_word}…" if first_word != text and may_name_secret(first_word) else text
+            raise InputError(f"{option} {shown}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
         previous_value = pairs.pop(name, value)  # removing it moves a repeated name to the end
         if previous_value != value:
             note(f"{option} {name} is given more than once: using the last value")

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import base64
 import os
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
 from runner import input_files
+from runner.networks import node_secrets
+from runner.networks.base import NetworkError
 from runner.networks.node_files import readable_path
 from runner.networks.secret_fields import source_of
 from runner.networks.tls import TlsUnavailable, resolve_tls
@@ -68,21 +70,26 @@ def preload(scenario: Scenario) -> list[str]:
                 problems.append(str(error))
     for query in queries:
         problems += _preload_query(query, folder)
-    for name in _node_variables(scenario.network):
-        register(os.environ.get(name, "").strip())
-        if name not in os.environ:
-            problems.append(f"the network needs the environment variable {name}, which is not set")
+    for argument in _node_secrets(scenario.network):
+        try:
+            node_secrets.expand(argument, _without_substitution, folder)
+        except NetworkError as error:
+            problems.append(str(error))
     return list(dict.fromkeys(problems))
 
 
-def _node_variables(network: Network) -> list[str]:
-    """Return the environment variables from which nodes and set-up steps take secrets."""
+def _node_secrets(network: Network) -> Iterator[str]:
+    """Yield the arguments of nodes and set-up steps that refer to a secret which must exist already."""
     arguments = [argument for step in network.setup for argument in step.run or ()]
     for group in network.groups:
         arguments += [*group.run, *group.env.values()]
         for version in group.versions.values():
             arguments += [*version.run, *version.env.values()]
-    return [source["env"] for source in map(source_of, arguments) if "env" in source]
+    for argument in arguments:
+        source = source_of(argument)
+        # Set-up may write a file, and a node's variables are not known yet.
+        if "env" in source or (source and not network.setup and "$" not in argument):
+            yield argument
 
 
 def _preload_query(query: Observe, folder: Path) -> list[str]:

@@ -80,7 +80,7 @@ timeline:
         path: sh
         secrets: [group]
         arguments: [-c, 'echo ${inline} ${named} ${password} | tee activity.txt']
-expect: [{always: no_crash}, {eventually: {log: saw}}]
+expect: [{always: no_crash}, {after: faults, within: 10s, that: {log: denied}}]
 """
 GATE = """
 seatrial: 1
@@ -149,7 +149,9 @@ def test_a_signed_gate_publishes_no_secret_and_a_replay_asks_for_them(tmp_path):
     }
     flags = [f"--param={name}={value}" for name, value in params.items()]
     outputs = ["--junit=runs/junit.xml", "--markdown=step.md", "--export=ecs:events.jsonl"]
-    code, output = seatrial("gate", "gate.yaml", *flags, *outputs, "--allow-exec", "--sign=signer", **variables)
+    code, output = seatrial(
+        "gate", "gate.yaml", *flags, *outputs, "--allow-exec", "--sign=signer", **variables
+    )
     assert code == 0, output
     (gate,) = tmp_path.glob("runs/*/")
     run = sorted(gate.glob("trials/*/"))[-1]
@@ -163,8 +165,10 @@ def test_a_signed_gate_publishes_no_secret_and_a_replay_asks_for_them(tmp_path):
         assert seatrial("verify", copy / "runs" / gate.name)[0] == 0, printed
     assert seatrial("judge", run, "--json")[0] == 0, printed
     assert seatrial("plan", "scenario.yaml", *flags, "--json")[0] == 0, printed
-    assert seatrial("export", "scenario.yaml", *flags, "--to", "chaostoolkit")[0] == 0, printed
-    assert seatrial("run", "scenario.yaml", f"--export=otlp:http://me:{SECRETS['export']}@127.0.0.1:1")[0] == 2
+    assert seatrial("export", "scenario.yaml", *flags)[0] == 0, printed
+    assert (
+        seatrial("run", "scenario.yaml", f"--export=otlp:http://me:{SECRETS['export']}@127.0.0.1:1")[0] == 2
+    )
 
     # A resume and a replay print a command that works once the values are filled in.
     for command in (["gate", gate, "--allow-exec"], ["replay", run, "--allow-exec", "--out", "again"]):

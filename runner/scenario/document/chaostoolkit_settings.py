@@ -21,8 +21,6 @@ from runner.scenario.problems import Loc
 
 KEY = "chaostoolkit"
 REDACTED = "***"
-_EXTERNAL_SECRET_TYPES = ("env", "vault")
-"""Secret types that refer to an external source instead of containing the value."""
 _EXPRESSIONS = frozenset({"when", "until", "roll"})
 _VARIABLE = re.compile(r"\$\{([^}]*)\}")
 
@@ -113,27 +111,8 @@ def _record_configuration_probes(configuration: Mapping[str, Any], context: Cont
             context.record_program("configuration", {**value, "name": name}, loc)
 
 
-def without_secrets(resolved: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Return the document with inline secrets redacted to ``***``, for files that are shared."""
-    toolkit = resolved.get(KEY)
-    if not isinstance(toolkit, Mapping) or not toolkit.get("secrets"):
-        return resolved
-    return {**resolved, KEY: {**toolkit, "secrets": _redact(toolkit["secrets"])}}
-
-
-def _redact(secrets: Any) -> Any:
-    """Replace inline secret values by ``***``, keeping references to the environment or Vault."""
-    if not isinstance(secrets, Mapping):
-        return REDACTED
-    return (
-        secrets
-        if secrets.get("type") in _EXTERNAL_SECRET_TYPES
-        else {name: _redact(value) for name, value in secrets.items()}
-    )
-
-
 def redacted_secrets(secrets: Mapping[str, Any], within: str = "") -> Iterator[str]:
-    """Yield the redacted secrets as ``group.name``."""
+    """Yield the secrets that an earlier release stored as ``***``, each as ``group.name``."""
     for name, value in secrets.items():
         if isinstance(value, Mapping):
             yield from redacted_secrets(value, f"{within}{name}.")

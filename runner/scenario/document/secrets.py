@@ -30,9 +30,9 @@ _PASSED_ON = _COMMANDS | _NAMED_VALUES | _PAYLOADS | {"http", "prometheus", "bod
 _CREDENTIALS = frozenset({"login", "token"})
 _METADATA = frozenset({"parameters", "sweep", "resolved"})
 _EMBEDDED = re.compile(
-    r"://[^/\s:@]*:(?P<password>[^/\s,]+)@|https?://(?P<token>[^/\s:@]+)@"
+    r"://[^/\s:@<]*:(?P<password>[^/\s,]+)@|https?://(?P<token>[^/\s:@]+)@"
     r"""|(?<![\w.-])(?P<name>[\w.-]+)(?:=|"\s*:\s*(?="))"""
-    r"""(?P<value>"[^"]*"|'[^']*'|(?![a-z]+://)[^\s&"']+)"""
+    r"""(?P<value>"[^"]*"|'[^']*'|(?![a-z]+://)[^\s&;,"']+)"""
     r"""|(?<!\S)(?P<option>--[\w.-]+) +(?P<argument>"[^"]*"|'[^']*'|[^\s"'-][^\s;"']*)"""
     r"|(?i:(?P<header>authorization|x-[\w-]+): +(?P<field>[^\"'\n]+))"
 )
@@ -71,7 +71,8 @@ class _Concealer:
         if value is None or isinstance(value, bool):
             return value
         text = value if isinstance(value, str) else self._scalar_texts.get(loc) or format_scalar(value)
-        label = label_of(*(loc[1:] if loc[:1] == ("network",) else loc))
+        path = loc[1:] if loc[:1] == ("network",) else loc
+        label = label_of(*path, name if name.startswith("-") else "")
         if loc[:2] == (KEY, "secrets"):
             return value if text in ("", MASK) else self._hide(text, label)
         concealed = self.text(text, name, label, is_escaped=not is_toolkit, is_passed_on=_is_passed_on(loc))
@@ -81,6 +82,9 @@ class _Concealer:
         """Conceal a text that ``name`` marks as a secret, or else the secrets within it."""
         if name and (concealed := self._named(text, name, label, is_escaped)) != text:
             return concealed
+        option, _, value = text.partition("=")
+        if is_passed_on and re.fullmatch(r"--?[\w.-]+", option) and names.is_secret(option, value):
+            return f"{option}={self._named(value, option, label_of(label, option), is_escaped)}"
 
         def conceal_match(match: re.Match[str]) -> str:
             part = match.lastgroup or ""
@@ -88,7 +92,8 @@ class _Concealer:
             if key and not (is_passed_on or text[match.start() - 1 : match.start()] in ("?", "&")):
                 return match[0]
             secret = match[part].strip("\"'")
-            if part == "argument" and not _is_option_secret(key, secret):
+            is_shell_variable = key and secret.startswith("$$")
+            if is_shell_variable or (part == "argument" and not _is_option_secret(key, secret)):
                 new = secret
             else:
                 new = self._named(secret, key or "password", label_of(label, key or part), is_escaped)
@@ -112,9 +117,7 @@ class _Concealer:
         if not is_escaped:  # Chaos Toolkit knows only ``${name}``
             variables = [match for match in variables if match[1].startswith("${")]
         if not variables:
-            is_shell_variable = re.fullmatch(r"\$\$\{?[A-Z_][A-Z0-9_]*\}?|\$\$\(.*", text)
-            secret = text.replace("$$", "$") if is_escaped else text
-            return text if is_shell_variable else self._hide(secret, label)
+            return self._hide(text.replace("$$", "$") if is_escaped else text, label)
         pieces, start = [], 0
         for end, variable in [*((match.start(), match[0]) for match in variables), (len(text), "")]:
             literal = text[start:end]
@@ -183,7 +186,7 @@ def _is_option_secret(option: str, value: str) -> bool:
 
 def _is_passed_on(loc: Loc) -> bool:
     """Return whether the text at ``loc`` is only passed on or displayed, so a placeholder can stand in it."""
-    if loc[:1] in (("name",), ("about",), (KEY,)) or "provider" in loc:
+    if loc[:1] in (("about",), (KEY,)) or "provider" in loc:
         return True
     return not (_PASSED_ON | _CREDENTIALS).isdisjoint(loc) and "facts" not in loc
 

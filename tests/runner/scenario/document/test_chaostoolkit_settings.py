@@ -5,7 +5,7 @@ import pytest
 from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
 from runner.judge.signals.expressions import probes
 from runner.scenario import load
-from runner.scenario.document.chaostoolkit_settings import redacted_secrets, without_secrets
+from runner.scenario.document.chaostoolkit_settings import redacted_secrets
 from tests.runner.scenario.scenario_texts import marked, scenario
 
 ACTIVITIES = {
@@ -218,17 +218,23 @@ def test_inline_secrets_are_redacted_from_the_saved_scenario():
     elsewhere = "key: {type: env, key: KEY}, all: {type: vault, path: apps/shop}"
     more = f"chaostoolkit: {{secrets: {{door: {{pin: 90210, {elsewhere}}}, plain: sesame}}, controls: []}}\n"
     parsed = valid_scenario(scenario(more=more))
-    shown = without_secrets(parsed.resolved)
     door = {"key": {"type": "env", "key": "KEY"}, "all": {"type": "vault", "path": "apps/shop"}}
-    assert shown["chaostoolkit"]["secrets"] == {"door": {"pin": "***", **door}, "plain": "***"}
-    assert {**shown, "chaostoolkit": 0} == {**parsed.resolved, "chaostoolkit": 0}
-    assert list(redacted_secrets(shown["chaostoolkit"]["secrets"])) == ["door.pin", "plain"]
+    assert parsed.resolved["chaostoolkit"]["secrets"] == {
+        "door": {"pin": "<secret:chaostoolkit_secrets_door_pin>", **door},
+        "plain": "<secret:chaostoolkit_secrets_plain>",
+    }
+    assert list(parsed.secrets.values()) == ["90210", "sesame"]
     assert list(redacted_secrets(parsed.chaostoolkit.secrets)) == []
+
+
+def test_secrets_that_an_earlier_release_masked_are_recognized():
+    parsed = valid_scenario(scenario(more="chaostoolkit: {secrets: {door: {pin: '***'}}}\n"))
+    assert list(redacted_secrets(parsed.chaostoolkit.secrets)) == ["door.pin"]
 
 
 def test_secrets_are_redacted_even_if_their_group_is_named_type():
     parsed = valid_scenario(scenario(more="chaostoolkit: {secrets: {type: {pin: 90210}}}\n"))
-    assert without_secrets(parsed.resolved)["chaostoolkit"]["secrets"] == {"type": {"pin": "***"}}
+    assert "90210" not in str(parsed.resolved["chaostoolkit"])
 
 
 def test_scenario_parameters_are_merged_into_the_toolkit_configuration():
