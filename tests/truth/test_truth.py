@@ -195,6 +195,8 @@ def test_reference_model_catches_a_judge_that_accepts_a_recovery_without_progres
 
     assert not broken()
     monkeypatch.setattr(signals.Signal, "proofs", ALWAYS)
+    assert not broken()  # the window also stays open for an overdue block
+    monkeypatch.setattr("runner.judge.windows.evaluator.Evaluation._is_halted_at_close", lambda *_: False)
     assert broken() == [FALSE_HELD]
 
 

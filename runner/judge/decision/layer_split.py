@@ -222,6 +222,7 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
         confirmed=parse_share(share).latest(confirmations),
         causes=tuple(cause for part in parts for cause in part.causes),
         measured_from=max(_non_null(part.measured_from for part in parts), default=None),
+        overdue_at=min(_non_null(part.overdue_at for part in parts), default=None),
         excess=joined(part.excess for part in parts),
         is_leak=any(part.is_leak for part in parts),
     )

@@ -83,6 +83,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         excess=None if view.negated else evidence.excess,
         is_leak=evidence.is_leak,
         occurred_at=evidence.occurred_at,
+        overdue_at=evidence.overdue_at,
     )
 
 

@@ -145,6 +145,8 @@ class Evidence:
     """Whether a failure is an amount above its limit. A disturbance explains that only while it lasts."""
     occurred_at: float | None = None
     """The time of the earliest event found, if events have a time of their own."""
+    overdue_at: float | None = None
+    """For progress: when the next rise is overdue. A halt dates from then, although it fails only later."""
 
 
 class Needs(NamedTuple):

@@ -66,6 +66,7 @@ class Finding(NamedTuple):
     excess: Excess | None = None
     is_leak: bool = False
     occurred_at: float | None = None
+    overdue_at: float | None = None
 
 
 # It was a dataclass in commit 655a1e8, so predicates may pass it to ``dataclasses.replace``.

@@ -24,6 +24,7 @@ def negation(found: Finding) -> Finding:
         confirmed=None,
         measured_from=None,
         failing_period=None,
+        overdue_at=None,
     )
 
 
@@ -61,6 +62,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         is_average=any(part.is_average for part in (worst if base.early else parts)),
         failing_period=longest(part.failing_period for part in parts),
         excess=joined(part.excess for part in (worst if base.answer is Answer.VIOLATED else parts)),
+        overdue_at=min((part.overdue_at for part in parts if part.overdue_at is not None), default=None),
         is_leak=any(part.is_leak for part in worst),
         error=next((part.error for part in parts if part.error), ""),
         # A poll time dates the result only if all the worst findings have one.

@@ -5,29 +5,38 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from math import inf
 
+from runner.judge.decision.view import View
 from runner.judge.findings.finding import Answer
 from runner.judge.judge import view_of
 from runner.judge.live.recoveries import Recoveries
 from runner.judge.live.run_so_far import RunSoFar
 from runner.judge.observed.snapshot import Snapshot
 from runner.judge.observed.visibility import exceeds_resolution
-from runner.judge.signals.expressions import conjuncts, progress_due, unchecked
+from runner.judge.signals.expressions import (
+    conjuncts,
+    evaluate,
+    progress_due,
+    progress_fact,
+    progress_limits,
+    unchecked,
+)
 from runner.scenario.model import Expectation
 
 
 def awaits_progress(run: RunSoFar, recoveries: Recoveries) -> bool:
     """Return whether the run must continue to see if the chain keeps growing.
 
-    There are two reasons:
+    There are three reasons:
 
     - A recovery is undecided, because it needs more blocks or may be failing again.
     - A node has made no progress since the last fault, although an ``always`` expectation requires it by
       a deadline. The run must outlast that deadline by the resolution, so that a halt can be proved.
+    - A block is overdue in a window that lasts until the run ends, and that may be the start of a halt.
     """
     snapshot = run.history.snapshot
     if snapshot is None:
         return False
-    if recoveries.any_is_undecided(snapshot.t):
+    if recoveries.any_is_undecided(snapshot.t) or _may_be_halting(run, recoveries, snapshot):
         return True
     return any(
         not exceeds_resolution(snapshot.t - deadline, run.history.memory.sample_s)
@@ -37,14 +46,39 @@ def awaits_progress(run: RunSoFar, recoveries: Recoveries) -> bool:
 
 def _halt_deadlines(run: RunSoFar, now: Snapshot) -> Iterator[float]:
     """Yield when a lack of progress since the last fault would violate a window that has no end."""
+    for expectation, view in _endless_invariants(run, now):
+        yield from progress_due(expectation.that, view, _tolerate_s(run, expectation)).values()
+
+
+def _endless_invariants(run: RunSoFar, now: Snapshot) -> Iterator[tuple[Expectation, View]]:
     for expectation in run.scenario.expect:
         phase = expectation.phase
         is_endless = phase == "during" and any(one.end is None for one in run.occurrences(expectation))
-        if phase != "always" and not is_endless:
-            continue
-        view = view_of(run.history, now, phase=phase, since=0.0, begun=0.0, units=run.units)
-        tolerate_s = expectation.tolerate.seconds(run.units) if expectation.tolerate else 0.0
-        yield from progress_due(expectation.that, view, tolerate_s).values()
+        if phase == "always" or is_endless:
+            yield expectation, view_of(run.history, now, phase=phase, since=0.0, begun=0.0, units=run.units)
+
+
+def _tolerate_s(run: RunSoFar, expectation: Expectation) -> float:
+    return expectation.tolerate.seconds(run.units) if expectation.tolerate else 0.0
+
+
+def _may_be_halting(run: RunSoFar, recoveries: Recoveries, now: Snapshot) -> bool:
+    """Return whether a rise is overdue, but not yet for long enough to prove a halt."""
+    windows = list(_endless_invariants(run, now))
+    for standard in (one for one in run.scenario.expect if one.standard and one.phase == "after"):
+        for _, last in recoveries.of(standard, now.t):
+            since, begun = last.opens, last.fault_began_at
+            view = view_of(run.history, now, phase="after", since=since, begun=begun, units=run.units)
+            windows.append((last.expectation, view))
+    for expectation, view in windows:
+        for part in filter(progress_fact, conjuncts(expectation.that)):
+            overdue_at = evaluate(part, view).overdue_at or inf
+            if overdue_at <= now.t and any(
+                not exceeds_resolution(now.t - overdue_at - limit.longest_halt_s, view.sample_s)
+                for limit in progress_limits(part, view, _tolerate_s(run, expectation))
+            ):
+                return True
+    return False
 
 
 def awaits_observation(run: RunSoFar, expectations: Iterable[Expectation]) -> bool:

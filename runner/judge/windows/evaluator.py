@@ -174,7 +174,17 @@ class Evaluation:
     # -- recovers
 
     def _rule(self) -> Recovers:
-        return replace(self.frame.recovers, followed_until=self._followed_until)
+        return replace(self.frame.recovers, closes=self._closes, followed_until=self._followed_until)
+
+    @cached_property
+    def _closes(self) -> float:
+        """The latest start of a relapse. A halt that began in the window may first fail after its close."""
+        failures = (one for one in self.signal.periods if one.seen is Seen.FAILED)
+        return max([self.frame.closes, *(one.start for one in failures if self._is_halted_at_close(one))])
+
+    def _is_halted_at_close(self, period: Period) -> bool:
+        overdue_at = period.finding.overdue_at
+        return overdue_at is not None and overdue_at <= self.frame.closes < self.frame.excused_from
 
     def _outwaits(self, fault_end: float) -> bool:
         return fault_end <= self.frame.closes
@@ -220,7 +230,7 @@ class Evaluation:
         frame, since = self.frame, recovery.failing_since
         if since is None or frame.cut_short:
             return since is not None
-        is_unexcused = since <= frame.closes and frame.excused_from > self.signal.last_sample
+        is_unexcused = since <= self._closes and frame.excused_from > self.signal.last_sample
         may_be_long = exceeds_resolution(self.signal.last_sample - since, frame.sample_s)
         return is_unexcused and may_be_long and self.signal.periods[-1].seen is Seen.FAILED
 
@@ -228,7 +238,7 @@ class Evaluation:
         """Return the rule that gives the nodes back the time that is in doubt."""
         frame = self.frame
         delay_s = (times_of(frame.excuses, "delay", "liveness") & self.doubt).total
-        closes = frame.closes + delay_s
+        closes = max(frame.closes + delay_s, self._closes)
         # Only a relapse that shows inside the window refutes a recovery in a gap.
         if self.recovery.relapse is None and not self.recovery.has_lasted and self.signal.gaps(self.window):
             closes -= resolution_s(frame.sample_s)
@@ -286,7 +296,7 @@ class Evaluation:
             and last[0].start < self.frame.excused_from
         ):
             failing_since = failing_since or last[0].start
-        if failing_since is not None and failing_since <= self.frame.closes:
+        if failing_since is not None and failing_since <= self._closes:
             return t - failing_since <= 2 * resolution_s(self.frame.sample_s) + self.frame.sample_s
         return recovery.start is not None and not recovery.has_lasted and self.signal.awaits_proof
 
@@ -303,7 +313,8 @@ class Evaluation:
     def _awaits_end(self, last: Period, t: float) -> bool:
         """Return whether something began in the window that is a failure only if it lasts."""
         if last.seen is not Seen.FAILED:
-            return self._has_open_excess and self.recovery.start is not None
+            is_pausing = last.seen is Seen.MET and self._is_halted_at_close(last)
+            return (is_pausing or self._has_open_excess) and self.recovery.start is not None
         return self._may_be_excused_relapse(last.start) and t < self._followed_until
 
     def _may_be_excused_relapse(self, start: float) -> bool:

@@ -266,9 +266,9 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         text = f"was not seen to gain {self.gain} in {self.fact}, but may still be catching up after a stop"
         nodes |= dict.fromkeys(unproven, (Observed.GAP, text))
         # One rise does not show that a recovery lasts: another must follow ``DUE`` intervals after it began.
-        confirmations = {}
+        confirmations, due_s = {}, DUE * (demand.timing.interval_s or MIN_STALL_S)
+        overdue = {node: r.changed + due_s for node, r in rises.items() if r and self.gain is None}
         if view.phase == "after" and self.gain is None:
-            due_s = DUE * (demand.timing.interval_s or MIN_STALL_S)
             confirmations = {
                 node: r.paused_since - due_s if r and r.increase > 0 else -inf for node, r in rises.items()
             }
@@ -293,6 +293,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             unit="heights",
             confirmed=parse_share(self.share).latest(confirmations),
             confirmations=confirmations,
+            overdue_at=parse_share(self.share).latest(overdue),
             measured_from=view.now.t - min(r.measured_s for r in outcomes) if has_speed else None,
         )
 
