@@ -73,6 +73,8 @@ class Start:
     """The end of the grace that it would have had by becoming ready."""
     interrupted: float = inf
     """When a fault stopped the node again."""
+    delay_s: float = 0.0
+    """For how long its supervisor or platform delayed the start, once the old process had ended."""
 
     @property
     def end(self) -> float:

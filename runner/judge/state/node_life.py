@@ -175,7 +175,8 @@ def _start(attempt: _Attempt, paused: Spans, readiness: Readiness, last_ready: f
     becomes_ready = readiness.is_live or last_ready > attempt.commanded
     grace_end = max(standard, min(limit, ready + readiness.response_s) if becomes_ready else standard)
     limit = max(standard, limit)
-    return Start(attempt.commanded, began, responded, ready, grace_end, limit, attempt.interrupted)
+    delay_s = began - attempt.due
+    return Start(attempt.commanded, began, responded, ready, grace_end, limit, attempt.interrupted, delay_s)
 
 
 def _after_running_for(duration_s: float, start: float, paused: Spans) -> float:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import NamedTuple
 
+from runner.judge.claims.result import TOLERANCE_S
 from runner.judge.decision.soundness import FIX_CUSTOM_CODE
 from runner.judge.excuses import doubts, refutations
 from runner.judge.findings import advice
@@ -17,6 +18,7 @@ from runner.judge.windows import invariant_wording, leaks, recovery_wording, wor
 from runner.judge.windows.condition import Condition
 from runner.judge.windows.window import Window
 from runner.judge.windows.wording import Wording
+from runner.scenario.checks.windows import DEADLINE_S
 
 # -- one condition
 
@@ -137,6 +139,21 @@ def _stopped_before_recovery(condition: Condition) -> Wording | None:
     return Wording(text, "start that fault later, shorten 'within', or exclude its targets with 'but'")
 
 
+def _start_was_too_late(condition: Condition) -> Wording | None:
+    """The deadline counts from the start, because the faults themselves can cause a platform's back-off."""
+    window, frame, recovered = condition.window, condition.window.frame, condition.evaluation.recovery.start
+    limit_s = max(frame.deadline - frame.opens, window.units.get("deadline", DEADLINE_S))
+    for node in window.last_snapshot.nodes if window.last_snapshot else ():
+        for start in window.memory.states.starts(node):
+            is_own = frame.fault_began_at <= start.began <= frame.opens + TOLERANCE_S
+            is_delayed = is_own and exceeds_resolution(start.delay_s, frame.sample_s)
+            if is_delayed and start.delay_s + (recovered or frame.opens) - frame.opens > limit_s:
+                text = f"{node} was restarted {start.delay_s:.0f} s late"
+                remedy = "shorten the supervisor's restart delay or back-off, or lengthen the deadline"
+                return Wording(f"{text}, so it did not recover within {limit_s:g} s", remedy)
+    return None
+
+
 # -- a whole expectation
 
 
@@ -239,6 +256,7 @@ RESERVATIONS = Reservations(
         _pass_was_withdrawn,
         _too_few_requests,
         _stopped_before_recovery,
+        _start_was_too_late,
     ),
     unviolated=(_custom_code_failed, _unseen_since_last_fault, _ended_during_excess),
     held=(_roll_is_unfinished, _node_had_no_result, _host_explains_idleness),
