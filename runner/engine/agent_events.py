@@ -8,6 +8,7 @@ from typing import Any, Protocol
 
 from runner.engine.activities import Activities
 from runner.engine.interfaces import EventLoop
+from runner.engine.observe.edge_polls import EdgePolls
 from runner.engine.observe.logs import LogFollower
 from runner.engine.observe.polling import Observation
 from runner.engine.observe.reachability import ReachabilityMonitor, infer_reachability
@@ -77,6 +78,7 @@ class AgentEvents:
         """Node → the time since which its supervisor or a host command has been due to restart it."""
         self._longest_restart_delay_s = 0.0
         self._helpers = StartUpHelpers()
+        self.edge_polls = EdgePolls()
         self.is_in_final_stop = False
         self.drops_samples = False
         """Whether a backlog was discarded. Later samples are deltas against it, so they are discarded too."""
@@ -307,6 +309,8 @@ class AgentEvents:
         live.if_reachable(
             lambda: live.observation.update_queries(live.driver, swept=reachability.scans_every_sample)
         )
+        if live.observation.rare_queries and self.edge_polls.is_due(live.watch, sampled_at):
+            live.if_reachable(lambda: live.observation.poll_rare_queries(live.driver))
         live.after_sample()
 
     def _run_time(self, at: float) -> float:

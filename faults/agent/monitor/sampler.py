@@ -79,6 +79,7 @@ class _Target:
         "entry",
         "exchange",
         "height",
+        "is_wanted",
         "key",
         "next_height_query",
         "outcome",
@@ -95,6 +96,7 @@ class _Target:
         self.dispatched = self.outcome_dispatched = 0.0  # when those two requests were sent
         self.body: bytes | None = None  # last reported
         self.due_at = 0.0
+        self.is_wanted = False  # once, besides its schedule
         self.next_height_query: tuple[int | str, Query] | None = None  # a height and its query
         self.height: int | str | None = None  # last queried
 
@@ -107,8 +109,10 @@ class _Target:
         if isinstance(self.exchange, _HeldQuery) and now > self.exchange.asked_at + PARAMETERS_TIMEOUT_S:
             self.exchange, self.due_at = None, now
         is_in_flight = self.exchange is not None
-        if is_in_flight or now < self.due_at - every / 2:
+        is_due = now >= self.due_at - every / 2
+        if is_in_flight or not (is_due or self.is_wanted):
             return None
+        self.is_wanted = False
         query = entry.query
         # A query by block height needs a new height, and its previous outcome must have been reported.
         if entry.by_height and self.outcome is not None:
@@ -118,7 +122,7 @@ class _Target:
                 return None
             self.height, query = self.next_height_query
             self.next_height_query = None
-        if entry.every is not None:
+        if entry.every is not None and is_due:
             # The query has its own interval. Keep its schedule, but do not catch up on missed intervals.
             self.due_at = max(self.due_at, now - entry.every) + entry.every
         return query
@@ -228,6 +232,7 @@ class RoundObserver:
             if target.entry.is_incomplete:
                 target.due_at = self._round_due_at
             target.entry = new_definition
+            target.is_wanted |= bool(fields_by_key[target.key].get("extra"))
             held = target.exchange
             if isinstance(held, _HeldQuery) and held.ticket == fields_by_key[target.key].get("ticket"):
                 self._release(target, held, fields_by_key[target.key].get("height"))

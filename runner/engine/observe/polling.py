@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,7 @@ from runner.engine.observe.height_schedule import HeightSchedule
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.sampler import Sampler
 from runner.engine.observe.udp_edges import UdpEdges
+from runner.judge.observed.visibility import resolution_s
 from runner.judge.signals.expressions import expressions, leaves
 from runner.networks import command_variables
 from runner.networks.agents.fleet import Fleet
@@ -313,6 +314,22 @@ class Observation:
                 height = facts.get("height")
                 changes[key]["height"] = query.height(height) if type(height) is int else None
         _send(driver, "amend", changes)
+
+    @cached_property
+    def rare_queries(self) -> list[str]:
+        """The keys of the queries whose facts are polled less often than the judge's resolution."""
+        longest_s = resolution_s(self.sampling_interval_s)
+        return [
+            query.key
+            for own in self._queries.values()
+            for query in own
+            if query.is_polled and query.every_s > longest_s and query.observer.facts
+            if not (query.is_by_height or query.on_demand)
+        ]
+
+    def poll_rare_queries(self, driver: Driver) -> None:
+        """Send those queries in the next round too. They keep their schedule. Raises LinkError."""
+        _send(driver, "amend", {key: {"extra": True} for key in self.rare_queries})
 
     def update_queries(self, driver: Driver, *, swept: bool) -> None:
         """Send the monitor processes what has changed in their queries. Raises LinkError, NetworkError.

@@ -477,6 +477,15 @@ def test_a_query_that_waits_for_a_value_is_sent_as_soon_as_the_value_is_supplied
     assert "77" in monitor.event("sample", lambda s: s["answers"])["bodies"]["n0"]
 
 
+def test_an_extra_poll_is_sent_before_the_query_is_due(lab, monitor):
+    start(lab, monitor, 0)
+    query = {"node": "n0", "port": PORT, "path": "/echo", "post": 1, "every": 3600, "timeout": 20}
+    monitor.ask("observe", every=0.1, fetch=[query])
+    monitor.event("sample", lambda s: s["answers"])
+    monitor.ask("amend", of={"n0": {"post": 77, "extra": True}})
+    monitor.event("sample", lambda s: "77" in s.get("bodies", {}).get("n0", ""))
+
+
 @pytest.mark.parametrize("change", [{"post": "new"}, {"height": "new"}])
 def test_a_query_with_parameters_follows_its_source_and_is_dated_by_it(lab, monitor, change):
     start(lab, monitor, 0)
