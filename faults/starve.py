@@ -14,6 +14,8 @@ from faults.random_ranges import sample_ranges, sampled_value
 from faults.select import select
 
 FULL = "full"
+NO_SPACE = r"(?i)no space left|ENOSPC|disk (?:is )?full|out of (?:disk )?space|disk space is (?:too )?low"
+"""The log lines which show that a node has met its full disk."""
 
 
 def _parse_disk(value: Any) -> Range | str:
@@ -47,7 +49,9 @@ class Starve(Fault, Targets, kind="starve"):
     such as ``restarts: always``.
     """
     disk: DiskField | None = None
-    """Read and write throughput limit of the data folder, or ``full`` to leave it no free space."""
+    """Read and write throughput limit of the data folder, or ``full`` to leave it no free space. A full
+    disk is verified only if a target logs the error, exits, falls silent or fails requests.
+    """
 
     @model_validator(mode="after")
     def _some_limit(self) -> Starve:

@@ -99,8 +99,8 @@ def lied_to(monkeypatch, tmp_path):
     return run
 
 
-UNTOUCHED = {"names", "small"}
-"""The nodes of these tests query no names and use little memory, so only the mechanism can be verified."""
+UNTOUCHED = {"names", "small", "full"}
+"""The nodes of these tests query no names, write nothing and use little memory: only the mechanism counts."""
 
 
 def mechanism_works(fault) -> bool:

@@ -38,7 +38,7 @@ from runner.scenario.model import Scenario
 UNREPLICATED_S = 0.5
 """A fault may also lose the writes that were acknowledged this long before it."""
 AWAIT_SYNC = ("crash_point", "fsync")
-OPTIONAL_KINDS = (*AWAIT_SYNC, "link", "clock")
+OPTIONAL_KINDS = (*AWAIT_SYNC, "link", "clock", "starve")
 """The default faults that a trial can do without, as another fault or a busy host may hide their effect."""
 COMPLETED = ("plan", "decided")
 """How a trial ends if its timeline was finished, or its result was known early."""

@@ -10,7 +10,7 @@ from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Scenario
 from runner.scenario.validation import OPTIONAL, RESOLVED
 
-_REPORT_MISSES = ("link", "clock", "fsync")
+_REPORT_MISSES = ("link", "clock", "fsync", "starve")
 """A failed probe or a bypass is evidence too. Any evidence of another fault shows that it triggered."""
 
 

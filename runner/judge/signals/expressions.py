@@ -10,6 +10,7 @@ from typing import Any, TypeGuard, cast
 
 from faults.bounds import absolute
 from faults.fields import Relative, Targets, has_selector
+from faults.starve import NO_SPACE
 from runner.judge.decision import after_fault, layer_split, soundness
 from runner.judge.decision.observations import source_of
 from runner.judge.decision.view import View
@@ -521,11 +522,13 @@ def expressions(scenario: Scenario) -> Iterator[That]:
 
 def patterns(scenario: Scenario) -> dict[str, str]:
     """Map each declared log pattern to the regular expression to watch for."""
-    return dict(
+    watched = dict(
         item
         for predicate in predicates(*expressions(scenario))
         for item in predicate.watched_patterns().items()
     )
+    fills_disk = any("disk_full" in step.fault.host_requirements() for step in scenario.timeline)
+    return watched | {NO_SPACE: NO_SPACE} if fills_disk else watched
 
 
 def required_facts(scenario: Scenario) -> frozenset[str]:

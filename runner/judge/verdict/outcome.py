@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from faults.starve import NO_SPACE
 from runner.judge.excuses import forced_stops, host_stalls
 from runner.judge.state import failed_commands
 from runner.judge.state.index import JournalIndex
@@ -160,7 +161,8 @@ def caveats(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> 
     if index.end_reason == "decided" and any(result.phase == "always" for result in expectations):
         yield f"'always' was watched for {index.closed - index.start:.0f} s"
     limits = (change.state.get("limits") or {} for change in index.model_timeline.changes)
-    if any(own.get("disk_full") for by_node in limits for own in by_node.values()):
+    has_full_disk = any(own.get("disk_full") for by_node in limits for own in by_node.values())
+    if has_full_disk and NO_SPACE not in (index.logs.patterns or ()):
         yield "a node that preallocates its files may not have met the full disk"
 
 
