@@ -1,7 +1,13 @@
 """Writing the journal during a run."""
 
+import os
+from types import SimpleNamespace
+
+import pytest
+
 from runner.engine.journal_recorder import JournalRecorder
-from runner.records.run_directory import RunDirectory
+from runner.records.journal import Reader
+from runner.records.run_directory import DirectoryError, RunDirectory
 
 
 def test_journal_can_be_read_repeatedly_while_it_is_written(tmp_path):
@@ -11,3 +17,23 @@ def test_journal_can_be_read_repeatedly_while_it_is_written(tmp_path):
     record.write({"t": 1.0, "event": "sample"})
     assert [[e["event"] for e in record] for _ in range(2)] == [["run", "sample"]] * 2
     record.close()
+
+
+@pytest.mark.parametrize("shortage", [{"f_bavail": 1000}, {"f_favail": 0}])
+def test_journal_takes_no_evidence_after_the_disk_was_full(tmp_path, monkeypatch, shortage):
+    directory = RunDirectory.create(tmp_path, "halves")
+    record = JournalRecorder(directory)
+    record.write({"t": 0.0, "event": "run", "schema": 0})
+    record.write({"t": 1.0, "event": "exited", "node": "n1"})
+    with monkeypatch.context() as patch:
+        disk = {"f_frsize": 4096, "f_blocks": 10**7, "f_bavail": 10**6, "f_files": 999, "f_favail": 99}
+        patch.setattr(os, "statvfs", lambda _: SimpleNamespace(**disk | shortage))
+        record.write({"t": 2.0, "event": "exited", "node": "n2"})
+        with pytest.raises(DirectoryError):
+            RunDirectory.create(tmp_path, "next")
+    record.write({"t": 3.0, "event": "exited", "node": "n3"})
+    record.write({"t": 4.0, "event": "end", "why": "abort", "cause": "node_exited", "detail": ""})
+    record.close()
+    _, *exits, end = Reader(directory.journal)
+    assert [one["node"] for one in exits] == ["n1"]
+    assert (end["why"], end["cause"]) == ("error", "")
