@@ -30,17 +30,19 @@ def can_read(user, file):
     return subprocess.run(["cat", file], user=user, group=user, extra_groups=[], check=False).returncode == 0
 
 
-@pytest.mark.parametrize(("command", "run"), [("run", "*"), ("sweep", "*/trials/*")])
+@pytest.mark.parametrize(("command", "run"), [("run", "*"), ("gate", "*/trials/*")])
 def test_only_the_caller_of_sudo_and_the_node_can_read_its_key(command, run):
     with tempfile.TemporaryDirectory() as name:  # other users cannot enter tmp_path anyway
         project = Path(name)
         project.chmod(0o755)
-        (project / "s.yaml").write_text(f"seatrial: 2\nnetwork:{NETWORK}timeline: [{{for: 1s, pause: n1}}]\n")
-        if command == "sweep":  # a campaign's folder is private in any output folder
+        (project / "run.yaml").write_text(
+            f"seatrial: 2\nnetwork:{NETWORK}timeline: [{{for: 1s, pause: n1}}]\n"
+        )
+        (project / "gate.yaml").write_text("seatrial: 2\ngate: keys\nscenarios: [{file: run.yaml}]\n")
+        if command == "gate":  # a campaign's folder is private in any output folder
             (project / "runs").mkdir(0o755)
         env = {**os.environ, "SUDO_UID": str(CALLER), "SUDO_GID": str(CALLER)}
-        options = ["--times", "1"] if command == "sweep" else []
-        argv = [*COMMAND, command, project / "s.yaml", "--out", project / "runs", *options]
+        argv = [*COMMAND, command, project / f"{command}.yaml", "--out", project / "runs"]
         with subprocess.Popen(argv, env=env, umask=0o022) as process:
             (key,) = wait_for(lambda: list(project.glob(f"runs/{run}/data/n1/key")), 60, "the node's key")
             assert not can_read(STRANGER, key)
