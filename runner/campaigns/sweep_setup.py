@@ -91,7 +91,9 @@ def load_resumed(folder: Path, times: int | None) -> tuple[Sweep, tuple[Result, 
 
 def with_secrets(sweep: Sweep, given: Mapping[str, str], folder: Path, *, allow_exec: bool) -> Sweep:
     """Return a resumed sweep with the secrets that it did not store. ``given`` can change nothing else."""
-    load(Path(sweep.file), network=sweep.network or None, params=sweep.params)  # the files' own secrets
+    sets = [f"{path}={text}" for path, text in sweep.sets.items()]
+    # Loading provides the secrets that the files themselves contain.
+    load(Path(sweep.file), network=sweep.network or None, params=sweep.params, sets=sets)
     params, changed = resupplied(sweep.params, given, [sweep.sets, sweep.values])
     if changed:
         raise SetupError(f"{folder}: a resumed sweep keeps its original settings: only --times can change")

@@ -41,4 +41,4 @@ def redact(text: str) -> str:
 
 def redact_log(text: str) -> str:
     """Like ``redact``, and also mask a deployment's secrets."""
-    return IN_LOGS.text(REGISTRY.text(text))
+    return IN_LOGS.log(REGISTRY.log(text))

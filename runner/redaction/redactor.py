@@ -18,6 +18,10 @@ UNAMBIGUOUS = 16
 _STRIDE = 4
 _ANCHOR = FRAGMENT - _STRIDE + 1
 """Every fragment contains a substring of this length that starts at a multiple of the stride."""
+_MAX_PROBES = 300
+"""Beyond this, searching for each probe is slower than examining every line."""
+_ESCAPE_MARKS = ("%", "\\", "&")
+_BLANKS = ("+", "  ", "\t", "\r")
 _ORDINARY = re.compile(r"[\W_]*(?:[A-Z]?[a-z]+|[0-9.]+)[\W_]*")
 _NUMBER = re.compile(r"-?[0-9.]{1,20}|0x[0-9a-fA-F]{1,16}")
 _JSON_START = re.compile(r'\s*(?:\{\s*"|\[\s*[\[{"]|")')
@@ -43,6 +47,9 @@ class Redactor:
         self._whole: set[str] = set()
         self._fragments: set[str] = set()
         self._anchors: set[str] = set()
+        self._probes: frozenset[str] = frozenset()
+        """Substrings of which every literal match contains one."""
+        self._has_blanks = self._is_multiline = False
         self._short: dict[str, bool] = {}
         """Forms shorter than a fragment, and whether each matches only as a whole word."""
 
@@ -50,6 +57,8 @@ class Redactor:
         """Add a secret, or all values in nested mappings and lists."""
         for secret in set(_secret_strings(secrets)) - self._added - {""}:
             self._added.add(secret)
+            self._has_blanks |= " " in decoded(secret)[0]
+            self._is_multiline |= "\n" in secret
             self._index(secret, word=True)  # with ``word``, a short secret matches only as a whole word
             # Text is unescaped before it is searched. If a server URL-encodes the secret, unescaping that
             # may not give exactly the secret, so index the result of this round trip too.
@@ -76,12 +85,34 @@ class Redactor:
             if len(form) < FRAGMENT:
                 # Replace the dict instead of changing it, because another thread may be iterating over it.
                 self._short = {**self._short, form: word}
+            starts = range(0, len(form) - _ANCHOR + 1, _STRIDE)
+            probes = {form[i : i + _ANCHOR] for i in starts} if len(form) >= FRAGMENT else {form}
+            if len(self._probes) <= _MAX_PROBES:
+                self._probes |= probes
             self._fragments.update(form[i : i + FRAGMENT] for i in range(len(form) - FRAGMENT + 1))
             self._anchors.update(form[i : i + _ANCHOR] for i in range(len(form) - _ANCHOR + 1))
 
     def text(self, text: str, limit: int | None = None) -> str:
         """Redact a message. With ``limit``, return only what remains of its first ``limit`` characters."""
         return _masked(text[:limit], self._spans(text))
+
+    def log(self, text: str) -> str:
+        """Redact many lines. Substring searches, which are fast, first select the lines to examine."""
+        if not self._whole or len(self._probes) > _MAX_PROBES or self._is_multiline:
+            return self.text(text)
+        line_ends: dict[int, int] = {}
+        for probe in (*self._probes, *_ESCAPE_MARKS, *(_BLANKS if self._has_blanks else ())):
+            position = text.find(probe)
+            while position >= 0:
+                end = text.find("\n", position) + 1 or len(text)
+                line_ends[text.rfind("\n", 0, position) + 1] = end
+                position = text.find(probe, end)
+        spans = [
+            (start + first, start + last)
+            for start, end in _merged(line_ends.items())
+            for first, last in self._spans(text[start:end])
+        ]
+        return _masked(text, spans)
 
     def name(self, text: str, *, fragments: bool = True) -> str:
         """Redact an identifier, such as a JSON key or a hash.

@@ -102,6 +102,7 @@ def load(
     ordered = sort_problems(errors, shown_as)
     if scenario is None or ordered:
         return Loaded(None, ordered, notes)
+    secret_values |= secrets.of_presets(scenario.resolved[RESOLVED].get("plugins"))
     return Loaded(replace(scenario, secrets=secret_values), ordered, notes)
 
 

@@ -295,6 +295,26 @@ def conceal(assembly: Assembly, params: Mapping[str, Any]) -> tuple[dict[str, An
     return overrides, secrets
 
 
+def conceal_preset(text: str, name: str) -> str:
+    """Return the text of a preset file, which runs store, with placeholders for its secrets."""
+    document = yaml_parser.read(text, name)
+    prefix = ("preset", os.path.basename(name).partition(".")[0])
+    concealer = _Concealer({(*prefix, *loc): word for loc, word in document.scalar_texts.items()})
+    data = concealer.section(document.data, prefix)
+    if document.problems or not concealer.found:
+        return text
+    VALUES.update(concealer.found)
+    return json.dumps(data, indent=2, ensure_ascii=False)
+
+
+def of_presets(plugins: Any) -> dict[str, str | None]:
+    """Return the secrets of the presets in a resolved scenario's ``plugins``, and register them."""
+    secrets = {label: placeholders.value_of(label) for label in labels_in(plugins)}
+    for label, secret in secrets.items():
+        _register(label, secret or "")
+    return secrets
+
+
 def _register(label: str, secret: str) -> None:
     if not names.may_be_public_key(label) or label.startswith(KEY):
         register(secret)

@@ -14,6 +14,7 @@ from typing import Any
 from faults.plugins import Plugin, PluginError
 from faults.registry import Registry
 from runner.limits import MAX_PLUGIN_FILE_BYTES
+from runner.scenario.document.secrets import conceal_preset
 
 _FILE = "file"
 """The source of a plug-in that is the user's own file, rather than part of a package."""
@@ -99,6 +100,8 @@ class PluginUsage:
             raise PluginError(f"'{name}' cannot be read: {error.strerror}") from None
         except UnicodeDecodeError:
             raise PluginError(f"'{name}' cannot be read: save it as UTF-8") from None
+        if kind.endswith("preset"):
+            text = conceal_preset(text, name)
         return self._add_text(kind, name, source, text, os.path.abspath(path) if source == _FILE else "")
 
     def _add_text(self, kind: str, name: str, source: str, text: str, path: str) -> str:

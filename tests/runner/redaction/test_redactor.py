@@ -52,6 +52,15 @@ def test_secret_is_redacted_in_every_encoding(secret, how):
     assert len(found) <= around + 6, f"something of it is left: {found}"
 
 
+@pytest.mark.parametrize("how", WRITTEN)
+@pytest.mark.parametrize("secret", [*SECRETS, "q7Xz2w", "q7Xz2wLm9Pk4Rt"])
+def test_a_log_is_redacted_like_any_text(secret, how):
+    written, redactor = WRITTEN[how](secret), Redactor(secret)
+    parts = [written, *(written[start : start + 9] for start in range(8))]
+    text = "".join(f"nothing here\nline {part} end\n" for part in parts) + written
+    assert redactor.log(text) == redactor.text(text) != text
+
+
 def test_text_without_secrets_is_unchanged():
     text = json.dumps({"a": "hunter2", "b": ["Tok/en", 'x "y"', "\\"]})
     assert Redactor({"k": SECRETS[0], "no": None, "flag": True, "empty": " "}).text(text) == text

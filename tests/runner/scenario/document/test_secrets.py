@@ -142,6 +142,18 @@ def test_the_hash_of_a_file_does_not_depend_on_its_secrets():
     assert loaded(plain).sha256 == file_hash(plain) == hashlib.sha256(plain).hexdigest()
 
 
+def test_the_stored_copy_of_a_preset_has_placeholders(tmp_path):
+    preset = {"observe": [{"http": f"/status?apikey={SECRET}", "facts": {"height": "height"}}]}
+    (tmp_path / "mine.yaml").write_text(json.dumps(preset))
+    data = document({"ports": {"api": 8000}})
+    data["network"]["observe"] = {"use": str(tmp_path / "mine.yaml")}
+    scenario = loaded(data)
+    assert SECRET not in str(scenario)
+    assert list(scenario.secrets.values()) == [SECRET]
+    placeholders.VALUES.clear()
+    assert loaded(scenario.resolved).secrets == dict.fromkeys(scenario.secrets)
+
+
 def test_an_exported_experiment_reads_its_secrets_from_the_environment():
     provider = {"type": "process", "path": "curl", "arguments": [f"http://me:{SECRET}@host/"]}
     data = document(timeline=[{"at": "0s", "activity": {"name": "get", "provider": provider}}])
