@@ -14,7 +14,6 @@ from typing import Any
 from faults.plugins import Plugin, PluginError
 from faults.registry import Registry
 from runner.limits import MAX_PLUGIN_FILE_BYTES
-from runner.scenario.document.secrets import conceal_preset
 
 _FILE = "file"
 """The source of a plug-in that is the user's own file, rather than part of a package."""
@@ -89,6 +88,7 @@ class PluginUsage:
     def read(self, kind: str, name: str, path: Path, source: str = _FILE) -> str:
         """Return a file's text, preferring the stored copy, and record its use. Raises PluginError."""
         from runner.input_files import decode, read_bytes
+        from runner.scenario.document.secrets import conceal_preset
 
         if (text := self.stored_text(kind, name)) is not None:
             return text
