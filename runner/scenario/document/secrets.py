@@ -304,7 +304,10 @@ def conceal_preset(text: str, name: str) -> str:
     if document.problems or not concealer.found:
         return text
     VALUES.update(concealer.found)
-    return json.dumps(data, indent=2, ensure_ascii=False)
+    for label, secret in concealer.found.items():
+        text = text.replace(secret, placeholder(label))
+    # The text keeps its positions for error messages, unless its quoting defeats the replacement.
+    return text if yaml_parser.read(text, name).data == data else json.dumps(data, ensure_ascii=False)
 
 
 def of_presets(plugins: Any) -> dict[str, str | None]:

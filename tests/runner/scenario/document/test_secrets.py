@@ -143,9 +143,13 @@ def test_the_hash_of_a_file_does_not_depend_on_its_secrets():
 
 
 def test_the_stored_copy_of_a_preset_has_placeholders(tmp_path):
-    preset = {"observe": [{"http": f"/status?apikey={SECRET}", "facts": {"height": "height"}}]}
+    preset = {
+        "observe": [
+            {"http": f"/status?apikey={SECRET}", "ports": {"api": 8000}, "facts": {"height": "height"}}
+        ]
+    }
     (tmp_path / "mine.yaml").write_text(json.dumps(preset))
-    data = document({"ports": {"api": 8000}})
+    data = document()
     data["network"]["observe"] = {"use": str(tmp_path / "mine.yaml")}
     scenario = loaded(data)
     assert SECRET not in str(scenario)
