@@ -147,7 +147,7 @@ def test_consul_token_is_rejected_if_it_is_inline_unusable_or_would_be_sent_to_a
     monkeypatch.setenv("CHAIN_TOKEN", "two\nlines")
     assert "CHAIN_TOKEN is invalid" in problems(of_env, tmp_path)[0]
     assert "cannot be read" in problems(text.replace("TOKEN", "{file: token.txt}"), tmp_path)[0]
-    assert "s3cret" in problems(text.replace("TOKEN", "s3cret"), tmp_path)[0]
+    assert "s3cret" not in problems(text.replace("TOKEN", "s3cret"), tmp_path)[0]
 
 
 @pytest.mark.parametrize(
