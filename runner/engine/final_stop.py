@@ -7,6 +7,8 @@ from typing import Protocol
 
 from runner.engine.agent_events import AgentEvents
 from runner.engine.interfaces import EventLoop
+from runner.engine.observe.final_coverage import drain_logs
+from runner.engine.observe.logs import LogFollower
 from runner.engine.scheduler import Scheduler
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.run_so_far import STOP_REPORT_S
@@ -26,6 +28,7 @@ class FinalStopContext(EventLoop, Protocol):
     """The parts of a run that the final stop uses."""
 
     agent_events: AgentEvents
+    logs: LogFollower
     scheduler: Scheduler
     watch: LiveJudge
 
@@ -56,6 +59,7 @@ def stop_each_version(live: FinalStopContext, scenario: Scenario) -> None:
             return
         live.process_events()
         live.if_reachable(live.lease.renew_if_due)
+    drain_logs(live, live.logs, live.clock.now())
 
 
 def _wait_until(live: FinalStopContext, count: int, sent_at: float) -> float:

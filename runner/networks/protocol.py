@@ -36,6 +36,10 @@ class Waiver(Values):
     """Nodes, groups or targets of a step that need not meet the check. Default: all nodes."""
     fact: str | None = None
     """Fact for which to waive a check that examines several, such as ``agree``. Default: all."""
+    line: Annotated[str, Field(pattern=r"^[^\r\n]*\S[^\r\n]*$", max_length=300)] | None = None
+    """For ``no_crash``, literal text: a log line that contains it is no crash. The check stays in force for
+    exits and for all other lines. It applies to all steps and nodes.
+    """
 
     @model_validator(mode="before")
     @classmethod
@@ -52,6 +56,10 @@ class Waiver(Values):
         if self.nodes and "nodes" not in STANDARD[self.check].waivable_by:
             text = "'{check}' is about the whole network: remove 'nodes', or narrow the workload's targets"
             raise problem("nodes", text, check=self.check)
+        if self.line and self.check != "no_crash":
+            raise problem("line", "only 'no_crash' can allow a log line: remove 'line'")
+        if self.line and (self.steps or self.nodes):
+            raise problem("line", "'line' applies to all steps and nodes: remove 'steps' and 'nodes'")
         return self
 
 

@@ -80,3 +80,5 @@ class AppliedWaiver:
     nodes: tuple[str, ...] = ()
     """The nodes for which it was waived, as written; empty for all."""
     fact: str = ""
+    line: str = ""
+    """The text of the log line that ``no_crash`` allows, while it stays in force; only written if set."""

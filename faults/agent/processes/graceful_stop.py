@@ -13,7 +13,7 @@ from faults.agent.discovery.location import NodeLocation
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel import syscalls
 from faults.agent.monitor.logs import container_logs
-from faults.agent.monitor.logs.crash_line import panic_line
+from faults.agent.monitor.logs.crash_line import dead_thread_line, panic_line
 from faults.agent.node_state import Emit, Node
 from faults.agent.processes import process_info
 from faults.agent.processes.members import Member, is_alive
@@ -129,7 +129,11 @@ class GracefulStop:
     def _report(self, fields: dict[str, Any], *, may_wait: bool) -> None:
         """Emit ``stopped``, with the panic that was logged since the signal."""
         if logs := [log for log in self._log_sizes if any(map(os.path.isfile, container_logs.files(log)))]:
-            fields["text"] = max(panic_line(log, self._log_sizes[log]) for log in logs)
+            panic = max(panic_line(log, self._log_sizes[log]) for log in logs)
+            dead_thread = max(dead_thread_line(log, self._log_sizes[log]) for log in logs)
+            # A Rust panic's text has its message too, which is in the next line.
+            fields["text"] = panic if panic.startswith(dead_thread) else dead_thread
+            fields["thread_died"] = bool(dead_thread)
             is_abnormal = not self._usual_codes.issuperset(self._codes.values())
             if may_wait and is_abnormal and not fields["text"] and not fields["forced"]:
                 self._loop.after(_LOG_DELAY_S, partial(self._report, fields, may_wait=False))

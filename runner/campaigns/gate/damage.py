@@ -39,7 +39,8 @@ def _violations(verdict: Verdict) -> Iterator[Incident]:
 
 
 def _is_waived(check: str, verdict: Verdict) -> bool:
-    return any(one.check == check and not (one.steps or one.nodes or one.fact) for one in verdict.waivers)
+    whole = (one for one in verdict.waivers if not (one.steps or one.nodes or one.fact or one.line))
+    return any(one.check == check for one in whole)
 
 
 def is_idle(verdict: Verdict) -> bool:
@@ -103,7 +104,11 @@ def _merged(entries: Iterable[tuple[AppliedWaiver | NotChecked, Result]]) -> lis
     for entry, result in entries:
         series.setdefault(entry, {})[result.trial.series] = None
     return [
-        {key: list(value) if isinstance(value, tuple) else value for key, value in asdict(entry).items()}
+        {
+            key: list(value) if isinstance(value, tuple) else value
+            for key, value in asdict(entry).items()
+            if value or key != "line"
+        }
         | {"scenarios": list(names)}
         for entry, names in series.items()
     ]

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from faults.agent.excerpt import CUT
+from faults.agent.monitor.logs.crash_reports import WORDS
 from runner.engine.observe.log_archive import LogArchive
+from runner.judge.decision import panics
 from runner.judge.observed.arrivals import ID_PATTERN_PREFIX
 from runner.networks.agents.link import LinkError
-from runner.networks.base import Driver
+from runner.networks.base import Driver, group_of
 from runner.records.events.base import since
 from runner.records.events.observations import FatalLineEvent, LogGapEvent, LogReadEvent, UnreadEvent
 from runner.records.events.writing import Write, emit, relay
@@ -23,6 +27,7 @@ FATAL_LOOKUPS_S = 2.0
 _REPLY_WITHIN_S = 5.0
 _HANDOVER_S = 3.0
 """A host that was silent for longer than this before its node moved has left lines unread."""
+_LEADING_WORDS = re.compile(r"\^?([A-Za-z ]{4,})(?![?*{])")
 
 
 class LogFollower:
@@ -55,6 +60,11 @@ class LogFollower:
         for name in patterns:
             if name.startswith(ID_PATTERN_PREFIX):
                 self._patterns[name]["ids"] = True
+        self._allowed = [
+            name.removeprefix(panics.ALLOWED) for name in patterns if name.startswith(panics.ALLOWED)
+        ]
+        for name, regex in patterns.items():
+            self._patterns[name] |= _crash_options(name, regex, self._allowed)
         self._patterns |= {name: {"match": regex, "facts": True} for name, regex in (facts or {}).items()}
         self._nodes_were_running = any(group.find for group in driver.network.groups)
         """Whether the nodes were already running; their earlier lines are then skipped."""
@@ -66,6 +76,7 @@ class LogFollower:
         self._archive, self._keeps_excerpts = archive, False
         self._start_sizes: dict[str, int] = {}
         self._crash_lookups = 0
+        self._bytes_read: dict[tuple[str, str], int] = {}
 
     def follow(self, *, restart: bool = False) -> None:
         """Tell the agents which log file to follow for each node, and journal the nodes that have none.
@@ -116,6 +127,16 @@ class LogFollower:
         read_until = self._time_of(reply["at"])
         return read_until >= until
 
+    def bytes_read(self) -> int:
+        """Return how much the agents have searched, in all logs together."""
+        return sum(self._bytes_read.values())
+
+    def journal_missing(self, t: float) -> None:
+        """Journal a gap up to ``t`` for each running node whose declared log has never been readable."""
+        for node in self._unread if self._has_predicate_patterns else ():
+            if node not in self._reports and group_of(self._driver.network, node).log:
+                emit(self._write, LogGapEvent, t=t, node=node, cause="unreadable", **since(0.0))
+
     def fetch_excerpts(self) -> None:
         """Fetch the parts of the logs that the agents have kept, and store them in the archive.
 
@@ -135,6 +156,11 @@ class LogFollower:
         if event["event"] == "started":
             # Remember the log's size, so that only the lines of this process are searched after a crash.
             self._start_sizes[event["node"]] = event.get("logged") or 0
+        # The search of the whole log finds any other dead thread, also if the text was cut too early to tell.
+        if event.get("thread_died") and any(
+            one in event["text"] or CUT in event["text"] for one in self._allowed
+        ):
+            return {**event, "thread_died": False}
         has_ended = event["event"] in ("exited", "crashed")
         is_crash = has_ended and event.get("certain", True) and not event.get("expected")
         if not is_crash or self._crash_lookups >= MAX_CRASH_LOOKUPS:
@@ -197,6 +223,7 @@ class LogFollower:
         not_started = () if self._nodes_were_running else event["absent"]
         nodes = {**dict.fromkeys(not_started, 0), **event["nodes"]}
         self._last_report_by_host[host] = t
+        self._bytes_read |= {(host, node): size for node, size in nodes.items()}
         for node in nodes:
             if node in self._reports:
                 previous_host, _ = self._reports[node]
@@ -212,3 +239,19 @@ class LogFollower:
         """Journal that a node's log is unread from its last reported position until ``t``."""
         _host, read_until = self._reports[node]
         emit(self._write, LogGapEvent, t=t, node=node, cause="unreachable", **since(round(read_until, 6)))
+
+
+def _crash_options(name: str, regex: str, allowed: Sequence[str]) -> dict[str, Any]:
+    """Return the options that make a pattern of ``no_crash`` fast, and leave out the ``allowed`` lines."""
+    if name in panics.REPORTS:
+        return {"words": WORDS, "report": panics.REPORTS[name], "unless": allowed}
+    if name.startswith(panics.ALLOWED):
+        return {"words": WORDS}
+    if not name.startswith(panics.FATAL):
+        return {}
+    # A preset's expression needs its first words, unless they are only one of its alternatives.
+    leading = _LEADING_WORDS.match(regex)
+    outside, count = re.sub(r"\\.|\[(?:\\.|[^]])*\]", "", regex), 1
+    while count:
+        outside, count = re.subn(r"\([^()]*\)", "", outside)
+    return {"words": [leading[1]] if leading and "|" not in outside else [], "unless": allowed}

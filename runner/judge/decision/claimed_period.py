@@ -111,13 +111,28 @@ class ClaimedPeriod:
         """Yield the matching log lines that may belong to the period, each with whether that is certain."""
         view, memory = self._view, self._memory
         start, reaction_s = self._forbidden_from() if view.negated else self._required_from(pattern)
-        for line in memory.logs.lines(self._node, pattern, start, view.until):
+        until = self.log_end if is_forbidden else view.until
+        for line in memory.logs.lines(self._node, pattern, start, until):
             if is_forbidden and memory.processes.halts.includes(self._node, line.end, DATING_S):
                 continue  # an old version reports its planned halt as a failure
             resumed = memory.placement.runs_from(self._node, line.start)
             written = resumed if resumed <= line.end else line.start, line.end
             if side_of(*written, view.seam, REACTION_S) is not Side.AFTER:
-                yield line, side_of(*written, start, reaction_s) is Side.AFTER and line.end <= view.until
+                yield (
+                    line,
+                    side_of(*written, start, reaction_s) is Side.AFTER
+                    and (
+                        line.end <= until or until > view.until  # nothing is logged after the final stop
+                    ),
+                )
+
+    @property
+    def log_end(self) -> float:
+        """Until when a forbidden line counts: the window's end, or that of the node's final stop."""
+        if not (self._memory.logs.is_exhaustive and self._has_final_stop(inf)):
+            return self._view.until
+        stops = (one for one in self._memory.processes.stops if one.is_final and one.node == self._node)
+        return max(self._view.until, *(one.end if one.end < inf else one.began for one in stops))
 
     @property
     def log_start(self) -> float:

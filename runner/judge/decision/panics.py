@@ -1,4 +1,4 @@
-"""The panics that a process survived, and that neither an exit nor a stop accounts for."""
+"""The panics and dead threads that a process survived, and that neither an exit nor a stop accounts for."""
 
 from __future__ import annotations
 
@@ -7,35 +7,38 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from math import inf
 
+from faults.agent.monitor.logs import crash_reports
+from faults.agent.monitor.logs.crash_reports import SAYS_RECOVERED
 from runner.judge.decision.view import View
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.log_index import Line
+from runner.judge.observed.log_index import THREAD, Line
 from runner.judge.observed.node_states import State
 from runner.judge.observed.planned_halts import DATING_S
+from runner.judge.observed.stops import GRACEFUL
 
-PANIC, RECOVERED = "no_crash:panic", "no_crash:recovered"
-PATTERNS = {
-    PANIC: r"""panicked at |' panicked|^[\dA-Z:.,/+ \t\[\]-]{0,60}panic: |level"?[:=] ?"?(?:panic|PANIC)""",
-    RECOVERED: r"(?i)\b(?:recover(?:ed|ing)|caught)\b.{0,40}panic|panic.{0,80}\b(?:recovered|caught)\b",
+PREFIX = "no_crash:"
+PANIC, FATAL, RECOVERED, ALLOWED = (PREFIX + name for name in ("panic", "fatal", "recovered", "allowed:"))
+REPORTS = {
+    PANIC: crash_reports.PANIC,
+    THREAD: crash_reports.THREAD,
+    FATAL: crash_reports.FATAL,
+    RECOVERED: crash_reports.RECOVERY,
 }
-_SAYS_RECOVERED = re.compile(
-    r"(?<!not )(?<!be )(?<![\w'/-])(?:recover(?:ed|ing from)|caught(?! up))\b"
-    r"(?!\.rs|\W{1,3}(?:false|no|0)\b)",
-    re.I,
-)
+"""The name of a pattern in the journal → the kind of report that it matches."""
 FOLLOWS_S = 1.0
 """The time within which the recovery or the exit that belongs to a panic follows it."""
 
 
 def survived(view: View, node: str, fatal: Sequence[str]) -> Iterator[Line]:
-    """Yield a node's panics and ``fatal`` lines in the window. The first window includes the start-up."""
+    """Yield a node's crash reports and ``fatal`` lines in the window; the first includes the start-up."""
     memory, since = view.memory, view.since if view.since > view.zero + view.sample_s else -inf
     until = min(
         view.until, inf if memory.logs.complete else memory.logs.read_until.get(node, 0.0) - 2 * FOLLOWS_S
     )
-    lines = [line for pattern in fatal for line in memory.logs.lines(node, pattern, since, until)]
-    for line in sorted([*lines, *_unrecovered(view, node, until)]):
-        if line.end >= since and not _is_judged_otherwise(view, node, line):
+    threads = list(memory.logs.lines(node, THREAD, since, until))
+    lines = [line for pattern in (FATAL, *fatal) for line in memory.logs.lines(node, pattern, since, until)]
+    for line in sorted([*threads, *lines, *_unrecovered(view, node, until)]):
+        is_thread = memory.logs.is_exhaustive and ("panicked" in line.text or line in threads)
+        if line.end >= since and not _is_judged_otherwise(view, node, line, is_thread=is_thread):
             yield line
 
 
@@ -45,25 +48,37 @@ def _unrecovered(view: View, node: str, until: float) -> Iterator[Line]:
 
     def recoveries(start: float, end: float) -> Iterator[Line]:
         lines = view.memory.logs.lines(node, RECOVERED, start, end)
-        return (line for line in lines if _SAYS_RECOVERED.search(line.text))
+        return (line for line in lines if SAYS_RECOVERED.search(line.text))
 
     unrelated = (one.end for one in recoveries(-inf, inf) if not any(panics(one.start - FOLLOWS_S, one.end)))
     paired_until = next(unrelated, inf)
-    for line in (line for line in panics(-inf, until) if not _SAYS_RECOVERED.search(line.text)):
+    paired = []
+    for line in (line for line in panics(-inf, until) if not SAYS_RECOVERED.search(line.text)):
         following = [one for one in recoveries(line.start, line.end + FOLLOWS_S) if one.end < paired_until]
         rivals = panics(line.start, following[-1].end) if following else [line]
         if len({re.sub(r"\d+", "", one.text) for one in rivals}) > len(following):
             yield line
+        elif not _is_judged_otherwise(view, node, line):
+            paired.append(line)
+    # A batch quotes only its first line, so only the counts show one more panic among many recovered ones.
+    is_counted = view.memory.logs.is_exhaustive and view.memory.logs.complete
+    if is_counted and sum(one.lines for one in paired) > sum(one.lines for one in recoveries(-inf, inf)):
+        yield paired[-1]
 
 
-def _is_judged_otherwise(view: View, node: str, line: Line) -> bool:
+def _is_judged_otherwise(view: View, node: str, line: Line, *, is_thread: bool = False) -> bool:
+    """A graceful stop that ended normally accounts for no dead thread, whatever the node logged after it."""
     processes, states = view.memory.processes, view.memory.states
     exits = (one.t for one in (*processes.crashes, *processes.probe_restarts) if one.node == node)
-    stops = Spans((stop.began, stop.end) for stop in processes.stops if stop.node == node)
+    stops = (
+        stop
+        for stop in processes.stops
+        if stop.node == node and stop.began <= line.end and line.start <= stop.end
+    )
     stopped = states.spans(node, State.STOPPED).overlapping(line.start, line.start)
     return (
         any(line.start - DATING_S <= t <= line.end + FOLLOWS_S for t in exits)
-        or bool(stops.overlapping(line.start, line.end))
+        or any(not is_thread or stop.signal not in GRACEFUL or stop.outcome == "crashed" for stop in stops)
         or any(line.end < end - DATING_S for _, end in stopped)
         or processes.halts.includes(node, line.end, DATING_S)
         or (node in processes.deployment_exits and line.end < view.zero)

@@ -16,6 +16,8 @@ from runner.records.events.union import kinds
 
 _Event = RunEvent | LogEvent | LogReadEvent | LogGapEvent | UnreadEvent | EndEvent | ModelEvent | ClocksEvent
 LOG_EVENTS = frozenset(kinds(_Event))
+THREAD = "no_crash:thread"
+"""The pattern for dead threads."""
 LINE_DATING_S = 0.25
 """The precision with which a line is dated."""
 
@@ -26,6 +28,8 @@ class Line(NamedTuple):
     end: float
     start: float
     text: str
+    lines: int = 1
+    """How many lines of a batch it stands for."""
 
 
 class Loss(NamedTuple):
@@ -120,9 +124,14 @@ class LogIndex:
         spans = _line_intervals(event, start, end, count)
         lines = self._lines.setdefault((event["node"], str(event["pattern"])), [])
         text = str(event.get("text", ""))
-        for line_start, line_end in spans:
-            insort(lines, Line(line_end, line_start, text))
+        for number, (line_start, line_end) in enumerate(spans):
+            insort(lines, Line(line_end, line_start, text, 1 if number else count - len(spans) + 1))
         self._widest_s = max(self._widest_s, end - start)
+
+    @property
+    def is_exhaustive(self) -> bool:
+        """Whether the run searched each log for crashes to its end, which older journals do not show."""
+        return THREAD in (self.patterns or ())
 
     def nodes_with(self, *patterns: str) -> set[str]:
         """Return the nodes that have logged any of these patterns."""

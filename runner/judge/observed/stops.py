@@ -38,6 +38,7 @@ class Stop:
     others: Sequence[Sequence[Any]] = ()
     text: str | None = None
     """The panic in the node's log; None if the log was not read."""
+    thread_died: bool = False
     is_planned: bool = False
     """Whether a planned halt explains any failure in it."""
     is_final: bool = False
@@ -70,6 +71,7 @@ class Stop:
         self.code = self.code if event["code"] is None else event["code"]
         self.interrupted, self.others = event.get("interrupted", False), event.get("others", ())
         self.text, self.limit_s = event.get("text"), event.get("limit_s", self.limit_s)
+        self.thread_died = event.get("thread_died", "panicked at" in (self.text or ""))
 
     @property
     def _usual_codes(self) -> tuple[int, ...]:
@@ -94,7 +96,7 @@ class Stop:
             is_fatal = status in (_KILLED, _RUST_PANIC) or (status or 0) - 128 in _FATAL
             if self.text or (is_fatal and status not in (self.clean_codes or ())):
                 return program, code
-        if "panicked at" in (self.text or ""):  # in Rust, only a panic of the main thread sets the exit code
+        if self.thread_died:  # only the main thread sets the exit code
             return "", self.code
         defaults = (*self._usual_codes, *self.success_codes)
         clean_codes = self.clean_codes or (defaults if self.is_strict else None)

@@ -95,7 +95,13 @@ class Log(NodePredicate, name="log", short="text"):
         matches, gaps = [], []
         for node in view.targets(self):
             log_start = view.claimed(node).log_start
-            line_or_gap = self._search(view, node) or log_gap(view, node, self.pattern, log_start)
+            line_or_gap = self._search(view, node) or log_gap(
+                view,
+                node,
+                self.pattern,
+                log_start,
+                until=view.claimed(node).log_end if view.negated else None,
+            )
             if isinstance(line_or_gap, Line):
                 nodes[node] = Observed.MATCH, f"logged it at {view.at(line_or_gap.end)}"
                 matches.append(
@@ -136,8 +142,11 @@ class Log(NodePredicate, name="log", short="text"):
         )
 
 
-def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
-    """Return why a line that matches ``pattern`` could have been missed in the node's log, or None."""
+def log_gap(view: View, node: str, pattern: str, since: float, *, until: float | None = None) -> Gap | None:
+    """Return why a line that matches ``pattern`` could have been missed in the node's log, or None.
+
+    The log must have been read up to ``until``, by default the window's end.
+    """
     logs = view.memory.logs
     if node in view.memory.unfollowed:  # its host has no agent yet
         return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")
@@ -155,7 +164,8 @@ def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
             return Gap(f"{gap.text} {_between(view, loss)}", gap.remedy)
     # A finished run needs the log up to the window's end. Otherwise, allow for the delay of the agent's
     # reports.
-    required_until = view.until if logs.complete and view.until < inf else view.now.t - REPORT_LAG_S
+    until = view.until if until is None else until
+    required_until = until if logs.complete and until < inf else view.now.t - REPORT_LAG_S
     if logs.read_until[node] >= required_until:
         return None
     remedy = "lower the node's log level, and check that its log and its host stay accessible"

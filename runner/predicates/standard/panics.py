@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from math import inf
 
+from faults.agent.monitor.logs.crash_reports import EXPRESSIONS
 from runner.judge.decision import panics
 from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Evidence, Observed
+from runner.judge.findings.evidence import Evidence, Gap, Observed
 from runner.judge.findings.share import names
+from runner.judge.observed.log_index import THREAD
+from runner.judge.observed.node_states import State
 from runner.predicates.logs.log import log_gap
 from runner.predicates.processes.crash import NoCrash
 from runner.records.cause import Cause
@@ -17,40 +21,57 @@ from runner.records.standard_checks import NotChecked
 
 
 class NoCrashOrPanic(NoCrash):
-    """An unrecovered panic, or one of a preset's ``fatal`` lines, is a crash even if the process lives on."""
+    """A dead thread, an unrecovered panic or a fatal line is a crash even if the process lives on.
+
+    ``fatal`` has the presets' regular expressions, and ``allowed`` the texts of the lines that waivers allow.
+    """
 
     fatal: tuple[str, ...] = ()
+    allowed: tuple[str, ...] = ()
 
     def watched_patterns(self) -> Mapping[str, str]:
         """Map the names of the log patterns in the journal to their regular expressions."""
-        return panics.PATTERNS | dict(zip(self._fatal_names, self.fatal, strict=True))
+        return {
+            **{name: EXPRESSIONS[kind] for name, kind in panics.REPORTS.items()},
+            **{f"{panics.FATAL}:{number}": expression for number, expression in enumerate(self.fatal)},
+            **{panics.ALLOWED + text: re.escape(text) for text in self.allowed},
+        }
 
-    @property
-    def _fatal_names(self) -> list[str]:
-        return [f"no_crash:fatal:{number}" for number in range(len(self.fatal))]
+    def _fatal_names(self, view: View) -> list[str]:
+        """A journal can be judged again without a waiver that its run had."""
+        once_allowed = (name for name in view.memory.logs.patterns or () if name.startswith(panics.ALLOWED))
+        return [
+            *(f"{panics.FATAL}:{number}" for number in range(len(self.fatal))),
+            *(name for name in once_allowed if name.removeprefix(panics.ALLOWED) not in self.allowed),
+        ]
 
     def _suspects(self, view: View) -> set[str]:
-        return view.memory.logs.nodes_with(panics.PANIC, *self._fatal_names)
+        return view.memory.logs.nodes_with(panics.PANIC, THREAD, panics.FATAL, *self._fatal_names(view))
 
     def is_clean(self, view: View) -> bool:
         """Check that no node has crashed, or logged such a line, at any time."""
-        return super().is_clean(view) and not self._suspects(view)
+        logs = view.memory.logs
+        is_read = not logs.losses and min(logs.read_until.values(), default=inf) >= view.until
+        may_miss_lines = logs.is_exhaustive and logs.complete and not is_read
+        return super().is_clean(view) and not self._suspects(view) and not may_miss_lines
 
     def examine(self, view: View) -> Evidence:
-        """Add the first panic of each target that has not exited."""
+        """Add the first crash report of each target that has not exited, and the gaps in the other logs."""
         evidence = super().examine(view)
         nodes, found = dict(evidence.nodes or {}), []
         for node in sorted(self._suspects(view) & nodes.keys()):
-            line = next(panics.survived(view, node, self._fatal_names), None)
+            line = next(panics.survived(view, node, self._fatal_names(view)), None)
             if line and nodes[node][0] is not Observed.MISMATCH:
                 when = f"at {view.at(line.end)}" if line.end >= view.zero else "before the steady state"
-                nodes[node] = (
-                    Observed.MISMATCH,
-                    f"panicked {when}, although its process lived on: {line.text}",
-                )
+                what = "panicked" if "panic" in line.text.lower() else "reported a crash"
+                nodes[node] = Observed.MISMATCH, f"{what} {when}, although its process lived on: {line.text}"
                 found.append(line)
+        for node in [node for node, (outcome, _) in nodes.items() if outcome is Observed.MATCH]:
+            if gap := self._unsearched(view, node):
+                nodes[node] = Observed.GAP, f"may have logged a crash: {gap.text}"
+                evidence = replace(evidence, remedy=evidence.remedy or gap.remedy)
         if not found:
-            return evidence
+            return replace(evidence, nodes=nodes)
         return replace(
             evidence,
             nodes=nodes,
@@ -59,9 +80,29 @@ class NoCrashOrPanic(NoCrash):
             causes=evidence.causes or (Cause(output=min(found).text),),
         )
 
+    def _unsearched(self, view: View, node: str) -> Gap | None:
+        """Return why a part of a node's log was not searched. A node without any log has no such part."""
+        logs = view.memory.logs
+        if not (logs.is_exhaustive and logs.complete and (node in logs.read_until or node in logs.losses)):
+            return None
+        since = view.since if view.since > view.zero + view.sample_s else -inf
+        # A node that stays down logs nothing, and its log may be gone with its container.
+        down = view.memory.states.spans(node, State.STOPPED) | view.memory.states.spans(node, State.ABSENT)
+        until = min([view.until, *(start for start, _ in down.overlapping(view.until, view.until))])
+        if until <= 0:  # it was never started
+            return None
+        searched = (name for name in logs.patterns or () if name.startswith(panics.PREFIX))
+        gaps = (log_gap(view, node, name, since, until=until) for name in sorted(searched))
+        return next(filter(None, gaps), None)
+
     def omissions(self, view: View) -> Iterator[NotChecked]:
-        """Name the nodes whose log was not searched throughout."""
-        targets = view.targets(self) if panics.PANIC in (view.memory.logs.patterns or ()) else ()
+        """Name the nodes that have no log; in an older journal, also those whose log has a gap."""
+        logs = view.memory.logs
+        targets = view.targets(self) if panics.PANIC in (logs.patterns or ()) else ()
+        if logs.is_exhaustive:
+            if unread := [node for node in targets if node not in logs.read_until]:
+                yield NotChecked("panics", f"no log of {names(unread)} was found; set the group's 'log'")
+            return
         view = replace(view, until=min(view.until, view.now.t))
         if unread := [node for node in targets if log_gap(view, node, panics.PANIC, view.since)]:
             yield NotChecked("panics", f"the log of {names(unread)} was not read throughout")

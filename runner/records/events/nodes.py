@@ -76,6 +76,8 @@ class StoppedEvent(FromHost):
     """The node's other processes, each as ``[program, code]``."""
     text: NotRequired[str]
     """The panic in the log since the signal, or ""."""
+    thread_died: NotRequired[bool]
+    """Whether ``text`` reports a dead thread, and no waiver allows that line."""
 
 
 class StopCodeEvent(FromHost):

@@ -88,6 +88,7 @@ def waiver_items(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:
     for entry in entries:
         limits = (("nodes", "at"), ("steps", "for"))
         where = "".join(f" {word} {', '.join(entry[key])}" for key, word in limits if entry[key])
+        where += f" for the line {entry['line']!r}" if entry.get("line") else ""
         check = f"{entry['check']} of {entry['fact']}" if entry["fact"] else entry["check"]
         by_rest.setdefault(f"{where}{scope} by {entry['source']}: {entry['reason']}", []).append(check)
     for rest, checks in by_rest.items():

@@ -8,6 +8,7 @@ from runner.predicates.connections.graph import Connected
 from runner.predicates.standard.panics import NoCrashOrPanic
 from runner.predicates.standard.recovery import RunningUp
 from runner.records.standard_checks import NotChecked
+from runner.scenario.checks.waivers import waivers_of
 from runner.scenario.model import Scenario
 from runner.scenario.observers.observe import protocols_of
 from runner.scenario.standard.conditions import (
@@ -35,6 +36,6 @@ def no_crash(scenario: Scenario) -> Iterator[Condition]:
     has_helpers = any(group.helper for group in groups)
     protocols = protocols_of(scenario.network.observe, groups).values()
     fatal = tuple(dict.fromkeys(line for protocol in protocols for line in protocol.fatal))
-    yield named(
-        NoCrashOrPanic(fatal=fatal, of=tuple(group.name for group in groups) if has_helpers else None)
-    )
+    allowed = tuple(dict.fromkeys(waiver.line for waiver in waivers_of(scenario) if waiver.line))
+    of = tuple(group.name for group in groups) if has_helpers else None
+    yield named(NoCrashOrPanic(fatal=fatal, allowed=allowed, of=of))

@@ -13,6 +13,8 @@ DOCKER_PIECE = 1 << 14
 """The size in bytes at which Docker splits long lines."""
 _MAX_SYMLINKS = 40
 _CRI = re.compile(rb"\d{4}-\d\d-\d\dT\S+ (stdout|stderr) ([PF])(?::\S*)? ")
+_CRI_STREAM = re.compile(rb"std(?:out|err) [PF]")
+_CRI_PARTIAL = re.compile(rb"P(?<= std... P)")
 _STAMP = re.compile(r"(.{19})(\.\d+)?(Z|[+-]\d\d:\d\d)")
 _ESCAPE = re.compile(rb"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|[ -/]*[0-~])")
 _ROOT = re.compile(r"(/proc/\d+/root)(/.*)")
@@ -39,7 +41,14 @@ def strip_escapes(text: bytes) -> bytes:
 
 def may_be_framed(lines: bytes) -> bool:
     """Check cheaply whether any of these lines could be an entry of a container runtime."""
-    return b" stdout " in lines or b" stderr " in lines or b'{"log":"' in lines
+    return _CRI_STREAM.search(lines) is not None or b'{"log":"' in lines
+
+
+def may_continue(lines: bytes) -> bool:
+    """Check cheaply whether any of these lines could be an entry that a later entry continues."""
+    if b'{"log":"' in lines:
+        return max(map(len, lines.split(b"\n"))) >= DOCKER_PIECE
+    return _CRI_PARTIAL.search(lines) is not None
 
 
 def parse_timestamp(stamp: str) -> float | None:

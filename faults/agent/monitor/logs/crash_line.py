@@ -7,7 +7,8 @@ import re
 from collections.abc import Sequence
 
 from faults.agent.excerpt import excerpt
-from faults.agent.monitor.logs import container_logs
+from faults.agent.monitor.logs import container_logs, crash_reports
+from faults.agent.monitor.logs.word_search import Words
 
 FATAL = re.compile(
     r"\bpanic(?::|ked at)|\b[Ff]atal(?: error)?:(?! ?(?:0|false)\b)"
@@ -55,6 +56,16 @@ def panic_line(path: str, start: int) -> str:
         ],
         PANIC,
     )
+
+
+def dead_thread_line(path: str, start: int) -> str:
+    """Return the last report of a dead thread after byte ``start`` of a log, or "" if there is none."""
+    data = _since(path, start, _DUMP_BYTES)
+    for line in reversed(_decoded(Words(crash_reports.WORDS).lines(data))):
+        is_rust_panic = "panicked" in line and crash_reports.is_report(crash_reports.PANIC, line)
+        if is_rust_panic or crash_reports.is_report(crash_reports.THREAD, line):
+            return excerpt(line.strip(), _MAX_CHARS)
+    return ""
 
 
 def _line_at(data: bytes, at: int) -> bytes:

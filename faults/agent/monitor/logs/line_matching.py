@@ -10,7 +10,7 @@ from contextlib import contextmanager, nullcontext
 from typing import Any, NamedTuple
 
 from faults.agent.excerpt import excerpt
-from faults.agent.monitor.logs import container_logs
+from faults.agent.monitor.logs import container_logs, crash_reports
 from faults.agent.reply import Refused
 
 MAX_LINE = 1 << 22
@@ -20,6 +20,7 @@ _CUT = b"\0"
 """Marks where a long line was cut, so that ``^`` and ``$`` do not match there."""
 _SEARCH_CPU_S = 0.5
 _EXCERPT_CHARS = 500
+_OPTIONS = ("facts", "ids", "words", "report", "unless")
 _LITERAL = re.compile(r"(?:[^\\.^$*+?{}\[\]|()]|\\\W)*")
 _SINGLE_LINE_ONLY = re.compile(r"\\[AZzWD]|\[\^|\(\?(?!:|P<|i\))|[*+?}]\+")
 """Constructs that make a search of many lines at once wrong (anchors, lookarounds) or slow."""
@@ -46,6 +47,16 @@ class Block(NamedTuple):
     """The container runtime's timestamp."""
     cut: bool = False
     """Whether this is a part of a line longer than ``MAX_LINE``."""
+    framed: bool = False
+    """Whether the lines may still be a container runtime's entries, each of which is a whole line."""
+
+    def unframed(self) -> Iterator[Block]:
+        """Yield the lines without a container runtime's framing, each with its timestamp."""
+        if not self.framed:
+            yield self
+            return
+        for entry in map(container_logs.read, self.text.split(b"\n")):
+            yield Block(entry.text, self.written, set(), entry.stamp)
 
 
 class Pattern:
@@ -54,12 +65,24 @@ class Pattern:
     With ``facts``, every change in its groups' values matters. With ``ids``, every value of its group does.
     """
 
-    def __init__(self, source: str, *, facts: bool = False, ids: bool = False) -> None:
+    def __init__(
+        self,
+        source: str,
+        *,
+        facts: bool = False,
+        ids: bool = False,
+        words: Sequence[str] = (),
+        report: str = "",
+        unless: Sequence[str] = (),
+    ) -> None:
         """Compile the regular expression ``source``, and prepare the faster searches that it allows.
 
-        ``facts`` and ``ids`` mean that its groups capture fact values or message IDs.
+        ``facts`` and ``ids`` mean that its groups capture fact values or message IDs. With ``words``, only
+        the lines that contain one of them are searched. With ``report``, a line matches if it is a crash
+        report of that kind. A line that contains one of the texts in ``unless`` never matches.
         """
-        self.facts, self.ids = facts, ids
+        self.facts, self.ids, self.words = facts, ids, words
+        self._report, self._unless = report, unless
         self.regex = re.compile(source)
         # Drop a leading ``.*``, but keep inline flags before it. It does not change which lines match, and
         # makes the search quadratic. It does change what groups capture, so patterns that use them keep it.
@@ -77,6 +100,15 @@ class Pattern:
 
     def lines(self, text: str) -> list[str]:
         """Return the matching lines. Raises TimeoutError if the expression backtracks for too long."""
+        if self._report:
+            lines = [line for line in text.split("\n") if crash_reports.is_report(self._report, line)]
+        else:
+            lines = self._matching_lines(text)
+        for allowed in self._unless:
+            lines = [line for line in lines if allowed not in line]
+        return lines
+
+    def _matching_lines(self, text: str) -> list[str]:
         literal = self.literal
         if literal is not None:
             return [line for line in text.split("\n") if literal in line] if literal in text else []
@@ -103,7 +135,8 @@ def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
             pattern = {"match": pattern}
         try:
             source = re.escape(str(pattern["text"])) if "text" in pattern else str(pattern["match"])
-            compiled[name] = Pattern(source, facts=bool(pattern.get("facts")), ids=bool(pattern.get("ids")))
+            options = {key: pattern[key] for key in _OPTIONS if key in pattern}
+            compiled[name] = Pattern(source, **options)
         except (KeyError, TypeError):
             raise Refused(f"pattern {name}: give a 'text' or a 'match'") from None
         except re.error as error:
@@ -134,7 +167,7 @@ def search(block: Block, patterns: Mapping[str, Pattern]) -> Iterator[tuple[str,
         if lines:
             block.matched.add(name)
             yield name, lines
-        elif block.cut and pattern.literal is None:
+        elif block.cut and pattern.literal is None and not pattern.words:
             yield name, None
 
 
@@ -186,8 +219,8 @@ class Splitter:
     def feed(self, data: bytes, written: Interval) -> Iterator[Block]:
         """Yield the lines that ``data`` completes, and keep its unfinished last line for the next call.
 
-        ``written`` is the interval in which the data was written. Lines that may be a container runtime's
-        entries are unwrapped one by one; other lines are yielded as one block.
+        ``written`` is the interval in which the data was written. The lines are yielded as one block,
+        unless a container runtime may have split some of them into several entries.
         """
         if self._partial_line.text and b"\n" in data:
             line_end, _, data = data.partition(b"\n")
@@ -195,11 +228,12 @@ class Splitter:
             line_written = finished.add(line_end, written)
             yield from self._feed_line(finished.text, line_written, finished.matched)
         lines, newline, rest = data.rpartition(b"\n")
-        if container_logs.may_be_framed(lines):
+        framed = container_logs.may_be_framed(lines)
+        if framed and (self._streams or container_logs.may_continue(lines)):
             for line in lines.split(b"\n"):
                 yield from self._feed_line(line, written, matched=set())
         elif newline:
-            yield Block(lines, written, matched=set())
+            yield Block(lines, written, matched=set(), framed=framed)
         if rest:
             yield from _extend_partial(self._partial_line, rest, written)
 

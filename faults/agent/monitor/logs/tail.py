@@ -13,6 +13,7 @@ from faults.agent.monitor.logs.line_matching import Block, Interval, Pattern, co
 from faults.agent.monitor.logs.log_excerpt import LogExcerpt
 from faults.agent.monitor.logs.match_events import Matches
 from faults.agent.monitor.logs.rotation import NodeLog
+from faults.agent.monitor.logs.word_search import Words
 
 POLL_S, SLOWEST_POLL_S = 0.05, 0.2
 REPORT_S = 1.0
@@ -38,6 +39,10 @@ class Tail:
         self._logs: dict[str, NodeLog] = {}
         self._paths: set[str] = set()
         self._patterns: dict[str, Pattern] = {}
+        """The patterns that are searched for in every line."""
+        self._word_patterns: dict[str, Pattern] = {}
+        """The patterns that are searched for only in lines with one of ``_words``."""
+        self._words = Words(())
         self._matches = Matches(emit, clock)
         self._running = False
         self._slice_ends = 0.0
@@ -56,7 +61,10 @@ class Tail:
         time, and any other value reads it as written now. ``keep`` is the size in bytes of each log's
         excerpt.
         """
-        self._patterns = compile_patterns(patterns)
+        compiled = compile_patterns(patterns)
+        self._patterns = {name: pattern for name, pattern in compiled.items() if not pattern.words}
+        self._word_patterns = {name: pattern for name, pattern in compiled.items() if pattern.words}
+        self._words = Words(word for pattern in compiled.values() for word in pattern.words)
         paths = {str(node): str(path) for node, path in files.items()}
         # Update the set in place, because every ``NodeLog`` refers to it.
         self._paths.clear()
@@ -80,7 +88,7 @@ class Tail:
 
     def excerpts(self, now: float) -> dict[str, list[dict[str, Any]]]:
         """Return the kept lines of each node, with their ages at the time ``now``."""
-        return {node: excerpt.entries(now) for node, excerpt in self._excerpts.items()}
+        return {node: excerpt.entries(now, self._write_time) for node, excerpt in self._excerpts.items()}
 
     def close(self) -> None:
         """Stop following the nodes' log files."""
@@ -159,12 +167,19 @@ class Tail:
         """Match the patterns against a node's lines, and add the lines to its excerpt."""
         for block in blocks:
             if node in self._excerpts:
-                self._excerpts[node].add(block.text, self._write_time(block))
-            for name, lines in search(block, self._patterns):
+                self._excerpts[node].add(block)
+            if self._patterns:
+                self._match(node, block, self._patterns)
+            if self._word_patterns and (lines := self._words.lines(block.text)):
+                self._match(node, block._replace(text=b"\n".join(lines)), self._word_patterns)
+
+    def _match(self, node: str, block: Block, patterns: Mapping[str, Pattern]) -> None:
+        for part in block.unframed():
+            for name, lines in search(part, patterns):
                 if lines is None:  # the block could not be searched, so a match may have been missed
-                    self._matches.gap(node, block.written, cause="unsearchable", pattern=name)
+                    self._matches.gap(node, part.written, cause="unsearchable", pattern=name)
                 else:
-                    self._matches.add(node, name, self._patterns[name], lines, self._write_time(block))
+                    self._matches.add(node, name, patterns[name], lines, self._write_time(part))
 
     def _write_time(self, block: Block) -> Interval:
         """Return the interval in which a block was written, in monotonic seconds.

@@ -3,7 +3,7 @@
 import pytest
 
 from faults.agent.monitor.logs.crash_line import crash_line, last_words
-from faults.agent.monitor.logs.line_matching import Interval
+from faults.agent.monitor.logs.line_matching import Block, Interval
 from faults.agent.monitor.logs.log_excerpt import LogExcerpt
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, expect, names, scenario
@@ -30,8 +30,8 @@ def test_the_crash_line_is_extracted_from_the_log_written_since_the_last_start(t
 def test_full_log_excerpt_keeps_its_first_and_last_lines_and_drops_the_middle():
     kept = LogExcerpt(330)
     for t in range(100):
-        kept.add(b"%d" % t, Interval(t, t + 1))
-    entries = kept.entries(100.0)
+        kept.add(Block(b"%d" % t, Interval(t, t + 1), set()))
+    entries = kept.entries(100.0, lambda block: block.written)
     assert [entry["text"][0] for entry in entries] == ["0", "1", "96", "97", "98", "99"]
     assert entries[-1]["ages"] == [1.0, 0.0]
 
