@@ -543,8 +543,10 @@ class LiveRun:
 
     def _advance_timeline(self) -> None:
         """Send the upcoming changes to the agents, and end the run when it is due."""
-        self.reachability.run_due()
-        self.scheduler.send_ahead()
+        if self.triggers.awaits_read_back:
+            self.loads.read_back_so_far(lambda: self.if_reachable(self._keep_faults_on_time))
+            self.triggers.has_read_back()
+        self._keep_faults_on_time()
         closes_s = self._last_window_closes_s()
         now = self.clock.now()
         restart_delay_s = self.watch.longest_stop_s(now) + self.agent_events.restart_delay_s(now)
@@ -553,6 +555,10 @@ class LiveRun:
         no_fault_is_near = self._quiet_periods.includes(self.scheduler.plan, self.clock.timeline(), closes_s)
         self._set_quiet(no_fault_is_near and not needs_exact_timers)
         self._end_if_due(closes_s, restart_delay_s)
+
+    def _keep_faults_on_time(self) -> None:
+        self.reachability.run_due()
+        self.scheduler.send_ahead()
 
     def _end_if_due(self, closes_s: float | None, restart_delay_s: float) -> None:
         """End the run if it has reached its planned end, or if its verdict allows an early end.

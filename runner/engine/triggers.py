@@ -13,6 +13,7 @@ from faults.fields import Targets
 from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
 from runner.engine.genesis import WAIT_S, Genesis
+from runner.engine.interim_read_back import preceded_steps
 from runner.engine.open_outages import with_extended_faults
 from runner.engine.planned_halts import HaltWait
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_action_s, late_recovery
@@ -71,6 +72,14 @@ class Triggers:
         """Step → the time at which its wait for recovery succeeded."""
         self._halt_waits: dict[str, HaltWait] = {}
         self._notices = WaitNotices()
+        self._unread = preceded_steps(watch.scenario)
+        self.awaits_read_back = ""
+        """The step that can start once the writes have been read back; see ``has_read_back``."""
+
+    def has_read_back(self) -> None:
+        """Release the step that waits for a read-back."""
+        self._unread.discard(self.awaits_read_back)
+        self.awaits_read_back = ""
 
     @property
     def has_undecided_exit(self) -> bool:
@@ -299,6 +308,9 @@ class Triggers:
         if step in self._recovered_at or step not in self._recoveries:
             return ""
         recovered, missed = self._recoveries[step].check(now)
+        if recovered and step in self._unread:
+            self.awaits_read_back = step
+            return ""
         if recovered:
             self._recovered_at[step] = now
         if recovered or missed:

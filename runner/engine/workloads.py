@@ -9,6 +9,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
+from functools import partial
 from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Protocol
@@ -19,6 +20,7 @@ from faults.fields import Targets
 from faults.select import select
 from runner.engine.credentials import missing_variables
 from runner.engine.interfaces import EventLoop
+from runner.engine.interim_read_back import InterimReadBacks
 from runner.engine.observe.polling import AUTH_FAILURES
 from runner.engine.workload_requests import RunningWorkload, WorkloadRequests, signing_problems
 from runner.engine.workload_warm_up import WarmUp
@@ -85,6 +87,7 @@ class WorkloadController:
         """Workload → node → the number of requests started."""
         self._refused: set[str] = set()
         """Nodes that rejected the credentials."""
+        self._interim = InterimReadBacks(live, seed, lookups_s=MANY_KEYS_S + OPTIONAL_S)
         self._stopped = False
         """Whether sending has stopped."""
         self.on_other_event: Callable[[Mapping[str, Any]], None] = lambda event: None
@@ -248,8 +251,6 @@ class WorkloadController:
         self._running_by_id[load_id] = workload
         requests = WorkloadRequests(self._live.driver, self._folder)
         workload.headers |= {node: requests.headers(workload.load, node) for node in nodes}
-        # The search for writes begins at the lowest height that any node had before the workload.
-        first_height = max(1, min(self._heights.values(), default=1))
         self._live.driver.link.request(
             "load",
             eye=True,
@@ -259,7 +260,7 @@ class WorkloadController:
             timeout=workload.timeout,
             at=self._live.clock.to_monotonic(workload.at),
             seed=self._seed,
-            **requests.load(workload, nodes, first_height, first_numbers),
+            **requests.load(workload, nodes, self._first_height(), first_numbers),
         )
 
     def on_node_moved(self, node: str) -> None:
@@ -318,7 +319,8 @@ class WorkloadController:
         """
         workload = self._running_by_id.get(event["load"])
         if workload is None:
-            self.on_other_event(event)
+            if not self._interim.takes(event):
+                self.on_other_event(event)
             return
         warm_up = self._warm_ups[workload.load.name]
         warm_up.handle_event(event)
@@ -372,6 +374,35 @@ class WorkloadController:
             "offset_s": clock.from_monotonic(-measured["offset_s"]),
             "error_s": round(measured["error_s"] + DRIFT * age_s, 6),
         }
+
+    def read_back_so_far(self, meanwhile: Callable[[], None]) -> None:
+        """Read the writes back while the workloads go on. A failure only leaves their damage undated."""
+
+        def poll() -> None:
+            self._poll()
+            meanwhile()
+
+        for workload in self._running():
+            if not (find := workload.load.find):
+                continue
+            name = workload.load.name
+            emit(
+                self._live.write, ProgressEvent, text=f"reading back the writes of '{name}' between the steps"
+            )
+
+            try:
+                requests = WorkloadRequests(self._live.driver, self._folder)
+                fields = requests.load(workload, workload.readers, self._first_height(), {})
+                optional = partial(self._unacknowledged, workload) if find.counts else dict
+                self._interim.read(workload, fields["walks"] or fields["finds"], optional, poll)
+            except (LinkError, NetworkError) as error:
+                emit(self._live.write, ProgressEvent, text=f"'{name}' could not be read back: {error}")
+            except _Interrupted:
+                return
+
+    def _first_height(self) -> int:
+        """Return the lowest height from before the workloads, at which a search for writes begins."""
+        return max(1, min(self._heights.values(), default=1))
 
     # -- the end
 

@@ -227,7 +227,7 @@ def judge(
         remedies=remedies(*outcome_inputs) if verdict == "inconclusive" else (),
         gaps=gaps(*outcome_inputs) if verdict == "inconclusive" else (),
         incidents=standard_results.with_damage(
-            recorded, expectations, checks, damage, is_held=verdict == "held"
+            recorded, expectations, checks, damage, index, is_held=verdict == "held"
         ),
         containers=containers,
         stops=tuple(stop_verdicts(index, scenario.network)),

@@ -69,7 +69,7 @@ class Check:
     """A stronger check, with which this one is not reported as lacking."""
     damage: Damage | None = None
     waivable_by: tuple[Scope, ...] = ("steps", "nodes")
-    """How a waiver may narrow it. A failure that cannot be traced to one step rules out ``steps``."""
+    """How a waiver may narrow it. Without ``steps``, it has one window, and must date its own failures."""
     uses_workload: bool = False
     on_blocks: bool = False
     """Whether it also applies to a fact that appears late, and to what nodes report in the final stop."""

@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from runner.workload.bitset import Bitset
 from runner.workload.executions import Executions
 from runner.workload.lookups import Controls, Reads
-from runner.workload.read_back import Inclusion, MissingWrites
+from runner.workload.read_back import Inclusion, InterimReadBack, MissingWrites, WritesByStream
 from runner.workload.register_history import RegisterHistory
 
 UNRECORDED, REFUSED, UNKNOWN, ERROR, CLIENT_FAILED, ACKNOWLEDGED = range(6)
@@ -373,8 +373,11 @@ class WorkloadHistory:
     register: RegisterHistory | None = None
     """The operations, if this is a register workload."""
     executions: Executions = field(default_factory=Executions, kw_only=True)
-    register_evidence: Any = None
-    """The cached evidence of ``linearizable``."""
+    register_evidence: dict[type, Any] = field(default_factory=dict)
+    """The cached evidence of ``linearizable``, by the predicate's class."""
+    interim_read_backs: list[InterimReadBack] = field(default_factory=list, kw_only=True)
+    unwaived: dict[str, Mapping[str, WritesByStream]] = field(default_factory=dict, kw_only=True)
+    """The cached writes of each kind of damage that no waiver of a step covers, by reader."""
 
     @cached_property
     def nodes(self) -> dict[int, str]:

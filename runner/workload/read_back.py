@@ -26,6 +26,18 @@ class MissingWrites:
 
 
 @dataclass(frozen=True)
+class InterimReadBack:
+    """A read-back between two steps, of the writes in ``of``. It began at the time ``at``."""
+
+    at: float
+    of: WritesByStream
+    missing: Mapping[str, WritesByStream]
+    """Each reader whose read-back was complete → the writes that it lacked."""
+    twice: Mapping[str, WritesByStream]
+    unconfirmed: Mapping[str, WritesByStream]
+
+
+@dataclass(frozen=True)
 class Inclusion:
     """Cumulative write counts for each whole second since the workload started.
 

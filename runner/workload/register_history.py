@@ -207,6 +207,11 @@ class RegisterHistory:
         """
         if self.has_repeats or not self.reads_written:
             return []
+        return anomalies(self.checked_operations)
+
+    @property
+    def checked_operations(self) -> list[Operation]:
+        """The operations that must have a valid order."""
         operations = self.binding_operations
         # If compare-and-set outcomes cannot be trusted, treat each as a write with an unknown outcome.
         if self.cas_problem:
@@ -216,7 +221,7 @@ class RegisterHistory:
                 else operation
                 for operation in operations
             ]
-        return anomalies([*operations, *self._unrecorded_writes()])
+        return [*operations, *self._unrecorded_writes()]
 
     def _unrecorded_writes(self) -> Iterator[Operation]:
         """Yield a write for each observed value whose request is missing in the journal.

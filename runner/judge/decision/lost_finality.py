@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
+from itertools import filterfalse
 from math import inf
 from typing import NamedTuple
 
@@ -34,10 +35,10 @@ class Loss(NamedTuple):
         return Gap(f"the nodes {self.describe(view)}", LOOKUP.format(fact))
 
 
-def first_loss(view: View, fact: str) -> Loss | None:
+def first_loss(view: View, fact: str, is_excused: Callable[[Loss], bool] = lambda loss: False) -> Loss | None:
     """Return the window's first loss of final blocks that no query reads again. A proven one goes first."""
     losses = _losses(view, fact) if view.memory.decreases.get("height") else ()
-    return max(losses, key=lambda loss: loss.is_proven, default=None)
+    return max(filterfalse(is_excused, losses), key=lambda loss: loss.is_proven, default=None)
 
 
 def suspicions(view: View, fact: str) -> Iterator[NotChecked]:

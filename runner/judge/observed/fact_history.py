@@ -178,6 +178,8 @@ class FactHistory:
         """Node → the periods of ``states`` so far in which it owed no response. None: it has not ended."""
         self.faults: list[tuple[float, float]] = []
         """The start and end of each scheduled fault occurrence, in order."""
+        self.steps: Callable[[], list[tuple[str, float, float]]] = list
+        """Returns the step, start and end of each fault. A stored run knows them all from its start."""
         self.faults_with_starts: set[tuple[float, float]] = set()
         """Those of ``faults`` that start processes."""
         self.disturbances: list[tuple[frozenset[str], float, float]] = []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from math import inf
 
 from runner.judge.claims.fault_verification import Proof
 from runner.judge.findings.finding import Answer
@@ -18,7 +19,7 @@ from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import Incident
 from runner.records.checks import DAMAGE, STANDARD, damage_of
-from runner.records.standard_checks import NotChecked
+from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.checks.standard_checks import RECOVERY, StandardChecks
 from runner.scenario.model import Scenario
@@ -85,6 +86,7 @@ def with_damage(
     results: Sequence[ExpectationVerdict],
     checks: StandardChecks,
     damage: UncheckedDamage,
+    index: JournalIndex,
     *,
     is_held: bool,
 ) -> tuple[Incident, ...]:
@@ -93,12 +95,25 @@ def with_damage(
     violated = damage.violated_checks()
     standard_failures = {cause.condition for one in results if one.standard for cause in one.causes}
     unviolated = DAMAGE.keys() - {*violated, *standard_failures}
-    waived = {DAMAGE[one.check].kind for one in checks.waivers if one.check in unviolated}
+    waivers = [one for one in checks.waivers if one.check in unviolated]
+    # A waiver of some steps has not covered the lost writes that its check reports.
+    refused = {DAMAGE[check].kind for check in standard_failures & DAMAGE.keys()}
+    incidents = [one for one in incidents if not (one.waived and one.kind in refused)]
     known = {damage_of(cause) for one in results for cause in one.causes} | {
         incident.kind for incident in incidents
     }
     return (
-        *(replace(one, waived=True) if one.kind in waived else one for one in incidents),
+        *(replace(one, waived=True) if _is_covered(one, waivers, index) else one for one in incidents),
         *(incident for incident in violated.values() if incident.kind not in known),
         *(damage.unrecovered(failed) if is_held else ()),
+    )
+
+
+def _is_covered(incident: Incident, waivers: Iterable[AppliedWaiver], index: JournalIndex) -> bool:
+    """No check judges a crash before the first fault, so a pass does not place that in the waived steps."""
+    first_fault = min((one.start for one in index.occurrences.values()), default=inf)
+    is_early = incident.kind == "crash" and incident.at_s + index.start < first_fault
+    precedes_steps = is_early and "narrow_excuses" in index.header
+    return any(
+        DAMAGE[one.check].kind == incident.kind and not (one.steps and precedes_steps) for one in waivers
     )

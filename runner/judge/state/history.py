@@ -134,6 +134,10 @@ class History(Timeline):
         self._nodes.record_header(header)
         self.quorums = HealthyQuorums(header, self, self.model_timeline, self.memory.states, self._whole_run)
         self.memory.quorum_at, self.memory.quorum_by_fault = self.quorums.at, self.quorums.by_fault
+        known = self._whole_run or self
+        self.memory.steps = lambda: [
+            (one.step, one.start, one.end or inf) for one in known.occurrences.values()
+        ]
         membership = self.model_timeline.membership
         self.memory.changed_stakes = lambda t: membership.at(t).lowest
 

@@ -413,6 +413,9 @@ class JournalIndex(Timeline):
     def _load_control(self, event: workloads.LoadControlEvent) -> None:
         workload_reads.control(self.loads, event)
 
+    def _interim_read_back(self, event: workloads.InterimReadBackEvent) -> None:
+        workload_reads.record_interim_read_back(self.loads, event)
+
     def _sought(self, event: workloads.SoughtEvent) -> None:
         workload_reads.record_read_back_end(self.loads, event, self.model_timeline)
 

@@ -8,11 +8,18 @@ from collections.abc import Iterator, Mapping
 
 from runner.judge.state.desired_state import ModelTimeline, wiped
 from runner.judge.state.workload_writes import check_due
-from runner.records.events.workloads import FoundEvent, LoadControlEvent, ReadEvent, SoughtEvent
+from runner.records.events.workloads import (
+    FoundEvent,
+    InterimReadBackEvent,
+    LoadControlEvent,
+    ReadEvent,
+    SoughtEvent,
+)
 from runner.workload.bitset import Bitset, parse_ranges
 from runner.workload.history import ACKNOWLEDGED, NodeReadBack, Stream, WorkloadHistories, WorkloadHistory
 from runner.workload.inclusion import SEEN_S
 from runner.workload.lookups import ReadTimes, StaleRead
+from runner.workload.read_back import InterimReadBack, WritesByStream
 
 _STALE_BUCKET_S = 0.1
 _MAX_MISMATCH_LENGTH = 200
@@ -224,6 +231,23 @@ def _note_inclusion(
             was_seen_earlier = 0 < latest_column[number] <= latest_ms
             if not was_seen_earlier:
                 latest_column[number], earliest_column[number] = latest_ms, earliest_ms
+
+
+def record_interim_read_back(loads: WorkloadHistories, event: InterimReadBackEvent) -> None:
+    """Record which writes each node lacked, or had twice, between two steps."""
+    load = loads[event["load"]]
+
+    def writes(keys: Mapping[str, str]) -> WritesByStream:
+        by_stream: dict[int, Bitset] = {}
+        for stream, first, last in _ranges(load, keys, event["t"]):
+            by_stream.setdefault(stream.number, Bitset()).add(first, last)
+        return by_stream
+
+    results = (
+        {node: writes(keys) for node, keys in by_node.items()}
+        for by_node in (event["missing"], event["twice"], event["unconfirmed"])
+    )
+    load.interim_read_backs.append(InterimReadBack(float(event["since"]), writes(event["of"]), *results))
 
 
 def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: ModelTimeline) -> None:

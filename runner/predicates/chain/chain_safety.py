@@ -12,7 +12,7 @@ from pydantic import Field
 
 from faults.bounds import is_point
 from runner.judge.decision import observations, relations, time_alignment
-from runner.judge.decision.lost_finality import first_loss, suspicions
+from runner.judge.decision.lost_finality import Loss, first_loss, suspicions
 from runner.judge.findings.advice import BY_HEIGHT, MAP_POINT, MORE_HEIGHTS
 from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.judge.findings.share import names, parse_share
@@ -30,6 +30,8 @@ if TYPE_CHECKING:
     from runner.judge.decision.view import View
     from runner.judge.observed.fact_history import Decrease
 
+Conflicts = dict[int, dict[str, list[str]]]
+"""Height → hash → the nodes that reported it."""
 NO_HASH = "reports {0} without a hash"
 MAX_UNSHARED_HEIGHTS = 5
 """The maximum number of consecutive heights that a node alone may report without causing a gap."""
@@ -313,9 +315,10 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         if ledger is None:
             return no_points(self.fact)
         compared_nodes = targets.union(relations.counterparts(view, self))
-        conflicts = _conflicts(ledger, targets, compared_nodes)
+        conflicts = self.conflicts(view, ledger)
         if not conflicts:
-            if (loss := first_loss(view, self.fact)) and not targets.isdisjoint(loss.blackout.heights):
+            loss = first_loss(view, self.fact, lambda one: self.excuses(one, view))
+            if loss and not targets.isdisjoint(loss.blackout.heights):
                 if not loss.is_proven:
                     return Evidence(gaps=(loss.gap(view, self.fact),))
                 cause = Cause(nodes=tuple(loss.blackout.heights), height=int(loss.final))
@@ -345,6 +348,15 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             unit="heights",
             causes=(Cause(kind="fork", height=height, seen=seen),),
         )
+
+    def conflicts(self, view: View, ledger: Ledger) -> Conflicts:
+        """Return the conflicts that count."""
+        targets = set(view.targets(self))
+        return _conflicts(ledger, targets, targets.union(relations.counterparts(view, self)))
+
+    def excuses(self, loss: Loss, view: View) -> bool:
+        """Return whether a loss of final blocks does not count."""
+        return False
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Report a suspected loss here too, since ``never_back`` may be waived."""
@@ -443,7 +455,7 @@ class _HeightOverlap:
         return None
 
 
-def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> dict[int, dict[str, list[str]]]:
+def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> Conflicts:
     """Return height → hash → reporters, for the heights at which the nodes in ``among`` differ.
 
     At least one of the hashes must come from a target.

@@ -45,10 +45,10 @@ class Available(Predicate, name="available", short="within"):
     at least once in every ``within``.
 
     The ``within`` timer restarts whenever a fault begins, changes or ends, but not with the batches of a
-    roll. Any fault but an upgrade impairs its node. A quorum that needs a node whose disk was wiped or
-    damaged counts once it has worked. Only the nodes that the quorum reaches count as serving. The timer
-    waits while the quorum needs a node that is starting or replaying its blocks. Each layer's ``fact`` must
-    rise. With a register workload, only writes count.
+    roll. Any fault but an upgrade impairs its node, and a link is impaired beyond 250 ms of delay or 5% of
+    loss. A quorum that needs a node whose disk was wiped or damaged counts once it has worked. Only the nodes
+    that the quorum reaches count as serving. The timer waits while the quorum needs a node that is starting
+    or replaying its blocks. Each layer's ``fact`` must rise. With a register workload, only writes count.
 
     The result is unknown if an outage occurs while link, clock or resource faults impair every quorum, or
     while the quorum needs a node that lags behind. It is also unknown if no requests are sent to the

@@ -80,9 +80,15 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
         """
         if load.register is None or not load.run_has_finished:
             return Evidence(gaps=(Gap("the history is checked at the end", "let the run finish"),))
-        evidence: Evidence = load.register_evidence or _evidence(load, load.register, view)
-        load.register_evidence = evidence
+        cache = load.register_evidence
+        if type(self) not in cache:
+            cache[type(self)] = _evidence(load, load.register, self.anomalies(load.register, view), view)
+        evidence: Evidence = cache[type(self)]
         return evidence
+
+    def anomalies(self, history: RegisterHistory, view: View) -> list[Anomaly]:
+        """Return the anomalies that count, in order of time."""
+        return history.anomalies
 
     def unchecked(self, view: View) -> dict[str, NodeEvidence]:
         """Return the nodes that have served no read since the last fault."""
@@ -95,19 +101,21 @@ class Linearizable(WorkloadPredicate, name="linearizable", short="load"):
         }
 
 
-def _evidence(load: WorkloadHistory, history: RegisterHistory, view: View) -> Evidence:
+def _evidence(
+    load: WorkloadHistory, history: RegisterHistory, anomalies: list[Anomaly], view: View
+) -> Evidence:
     """Turn the checked history of a register workload into evidence for or against linearizability.
 
     An anomaly is a set of operations without a valid order, and the first one is the counterexample. Without
     any, the evidence says how much was checked. Its gaps are the reasons why an anomaly could have been
     missed, such as a node that served no reads for a long time.
     """
-    if history.anomalies:
-        first_anomaly = history.anomalies[0]
+    if anomalies:
+        first_anomaly = anomalies[0]
         return Evidence(
             counterexample=_describe(first_anomaly, view),
             causes=(Cause(workload=load.name, key=first_anomaly.key),),
-            distance=float(len(history.anomalies)),
+            distance=float(len(anomalies)),
             unit="keys",
         )
     succeeded = [operation for operation in history.operations if operation.outcome == OK]

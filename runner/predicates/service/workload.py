@@ -31,7 +31,7 @@ from runner.workload.read_back import Inclusion
 if TYPE_CHECKING:
     from runner.judge.decision.view import View
     from runner.workload.history import WorkloadHistory
-    from runner.workload.read_back import WritesByStream
+    from runner.workload.read_back import MissingWrites, WritesByStream
 
 RECENT_S = 1.0
 """The recent requests are those of at least this many seconds, ..."""
@@ -115,9 +115,13 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
 
     whole_run: ClassVar[bool] = True
 
+    def losses(self, load: WorkloadHistory, view: View) -> MissingWrites:
+        """Return the missing writes that count."""
+        return missing(load)
+
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the acknowledged writes that a node lacks, or has with a wrong value."""
-        losses, total = missing(load), load.acknowledged
+        losses, total = self.losses(load, view), load.acknowledged
         lost_count = count(losses.lost)
         reported_writes = losses.wrong or losses.lost  # a wrong value is reported first
         lacks_confirmations = any(n.on_demand and n.unconfirmed for n in load.node_read_backs.values())
@@ -128,7 +132,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
                 f"{describe_first_write(load, reported_writes, view, problem)}; "
                 f"lost: {'at least ' if may_be_more(losses) else ''}{lost_count} of {total} acknowledged"
             )
-            lacking = {*losses.lost, *losses.pending, *losses.unread}
+            lacking = {*missing(load).lost, *losses.pending, *losses.unread}
             if complete := [node for node in load.running_readers if node not in lacking]:
                 counterexample += f", but none at {names(complete)}"
             if losses.unread:
@@ -162,9 +166,13 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
 
     whole_run: ClassVar[bool] = True
 
+    def duplicates(self, load: WorkloadHistory, view: View) -> Mapping[str, WritesByStream]:
+        """Return the duplicates that count, by reader."""
+        return duplicates(load)
+
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that were found more than once."""
-        duplicated = duplicates(load)
+        duplicated = self.duplicates(load, view)
         duplicate_count = count(duplicated)
         text = (
             f"{describe_first_write(load, duplicated, view, 'is stored twice at')}; "

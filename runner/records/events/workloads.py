@@ -146,6 +146,21 @@ class ExecutedEvent(Stamped):
     errors: NotRequired[Mapping[str, str]]
 
 
+class InterimReadBackEvent(Stamped):
+    """The writes in ``of`` were read back between two steps, from ``since`` on, because of a step's waiver.
+
+    ``missing`` has an entry for each node whose read-back was complete.
+    """
+
+    event: NotRequired[Literal["interim_read_back"]]
+    load: str
+    since: float
+    of: Ranges
+    missing: Mapping[str, Ranges]
+    twice: Mapping[str, Ranges]
+    unconfirmed: Mapping[str, Ranges]
+
+
 class SoughtEvent(Stamped):
     """The read-back of a workload's writes at the end of the run finished."""
 

@@ -11,7 +11,7 @@ from faults.fields import Duration
 from runner.predicates.chain.progress import Progress
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver, Derived, NotChecked
-from runner.scenario.checks.waivers import covers, is_lasting, remaining, waivers_of
+from runner.scenario.checks.waivers import WHOLE_RUN, covers, is_lasting, remaining, waivers_of
 from runner.scenario.checks.windows import BEFORE_WITHIN_S, within_and_hold
 from runner.scenario.model import All, Expectation, Named, Scenario
 from runner.scenario.standard.conditions import (
@@ -60,11 +60,12 @@ def standard_checks(scenario: Scenario) -> StandardChecks:
     found = [one for one in found if _check_of(one) in scenario.standard]
     checks = [one for one in found if isinstance(one, Named)]
     waivers = tuple(waiver for waiver in waivers if waiver.check in scenario.standard)
-    lasting = [waiver for waiver in waivers if is_lasting(waiver)]
+    lasting = [waiver for waiver in waivers if is_lasting(waiver, scenario.timeline)]
+    windowed = [waiver for waiver in waivers if waiver.steps and waiver.check not in WHOLE_RUN]
     left = remaining(checks, lasting, scenario.network)
 
     def expectation(name: str, parts: list[Named], **fields: Any) -> Iterator[Expectation]:
-        own = (one for one in waivers if one not in lasting and any(covers(one, part) for part in parts))
+        own = (one for one in windowed if any(covers(one, part) for part in parts))
         if parts:
             yield Expectation(name, that=All(tuple(parts)), standard=True, waivers=tuple(own), **fields)
 

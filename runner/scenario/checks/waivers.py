@@ -17,7 +17,9 @@ from runner.scenario.observers.observe import protocols_of
 from runner.scenario.problems import Loc, unknown_name
 
 WHOLE_RUN = frozenset(name for name, row in STANDARD.items() if "steps" not in row.waivable_by)
-"""The checks whose failures cannot be traced to one step."""
+"""The checks that have one window, whatever the steps of their waivers."""
+_UNDATED = frozenset(["same_execution"])
+"""Those of them whose failures cannot be traced to a step."""
 _NOT_FOR_TWINS = [name for name, row in STANDARD.items() if row.module and "nodes" in row.waivable_by]
 
 
@@ -47,7 +49,7 @@ def _covered_steps(waiver: Waiver, timeline: Iterable[Step]) -> tuple[str, ...]:
 
 
 def _is_undecidable(waiver: Waiver, timeline: Sequence[Step]) -> bool:
-    return waiver.check in WHOLE_RUN and 0 < len(_covered_steps(waiver, timeline)) < len(timeline)
+    return waiver.check in _UNDATED and 0 < len(_covered_steps(waiver, timeline)) < len(timeline)
 
 
 def _twin_waivers(timeline: Iterable[Step]) -> Iterator[AppliedWaiver]:
@@ -58,9 +60,15 @@ def _twin_waivers(timeline: Iterable[Step]) -> Iterator[AppliedWaiver]:
                 yield AppliedWaiver(check, reason, f"step {step.name}", nodes=nodes)
 
 
-def is_lasting(waiver: AppliedWaiver) -> bool:
+def is_lasting(waiver: AppliedWaiver, timeline: Sequence[Step]) -> bool:
     """Return whether a waiver covers the whole run."""
-    return not waiver.steps or waiver.check in WHOLE_RUN
+    return not waiver.steps or (waiver.check in WHOLE_RUN and len(waiver.steps) == len(timeline))
+
+
+def dated_waivers(scenario: Scenario, check: str) -> list[AppliedWaiver]:
+    """Return the waivers for only some steps of a check of the whole run, which must date its failures."""
+    own = (one for one in waivers_of(scenario) if one.check == check and check in scenario.standard)
+    return [one for one in own if not is_lasting(one, scenario.timeline)]
 
 
 def covers(waiver: AppliedWaiver, check: Named) -> bool:
@@ -136,7 +144,7 @@ def check_waivers(
         if waiver.fact and context.facts is not None and waiver.fact not in context.facts:
             text = unknown_name(f"there is no fact '{waiver.fact}'", waiver.fact, sorted(context.facts))
             context.report.add((*loc, index, "fact"), text)
-        if _is_undecidable(waiver, timeline):
+        if not is_shared and _is_undecidable(waiver, timeline):
             context.report.add(
                 (*loc, index, "steps"),
                 f"'{waiver.check}' examines the whole run, so it cannot be waived for only some of the "

@@ -11,8 +11,9 @@ from runner.predicates.chain.progress import Progress
 from runner.predicates.standard.chain_survival import UNTESTED, KeepsChain
 from runner.predicates.standard.finality import RegainsFinality
 from runner.predicates.standard.recovery import KeepsUp
+from runner.predicates.standard.step_waivers import NoOtherConflict
 from runner.records.standard_checks import Derived, NotChecked
-from runner.scenario.checks.waivers import waivers_of
+from runner.scenario.checks.waivers import dated_waivers, waivers_of
 from runner.scenario.model import Named, Network, Observe, Scenario
 from runner.scenario.observers.observe import facts_of, points_in
 from runner.scenario.standard.conditions import (
@@ -85,6 +86,9 @@ def _paced(derived: Derived, fact: str) -> Duration | None:
 
 def no_conflict(scenario: Scenario) -> Iterator[Condition]:
     """Compare the finalized blocks that have a hash."""
+    dated = (one for one in dated_waivers(scenario, "no_conflict") if one.fact in ("", "finalized"))
+    if waivers := tuple((one.steps, one.nodes) for one in dated):
+        return on_fact(scenario, NoOtherConflict, "finalized", points_in, waivers=waivers)
     return on_fact(scenario, NoConflict, "finalized", points_in)
 
 

@@ -10,8 +10,9 @@ from runner.predicates.service.linearizable import Linearizable
 from runner.predicates.service.workload import NoStaleRead, NothingLost, NothingTwice
 from runner.predicates.standard.availability import AvailableInFaults
 from runner.predicates.standard.recovery import EachServes
+from runner.predicates.standard.step_waivers import NothingElseLost, NothingElseTwice, OtherwiseLinearizable
 from runner.records.standard_checks import NotChecked
-from runner.scenario.checks.waivers import is_lasting, remaining, waivers_of
+from runner.scenario.checks.waivers import dated_waivers, is_lasting, remaining, waivers_of
 from runner.scenario.model import Named, Scenario
 from runner.scenario.standard.conditions import (
     Condition,
@@ -33,14 +34,18 @@ def serves(scenario: Scenario) -> Iterator[Condition]:
 
 def nothing_lost(scenario: Scenario) -> Iterator[Condition]:
     """Check the workloads that are read back."""
-    return (named(NothingLost(load=load.name)) for load in _appending(scenario) if load.find)
+    steps = _waived_steps(scenario, "nothing_lost")
+    for name in (load.name for load in _appending(scenario) if load.find):
+        yield named(NothingElseLost(load=name, steps=steps) if steps else NothingLost(load=name))
 
 
 def nothing_twice(scenario: Scenario) -> Iterator[Condition]:
     """Check the workloads whose read-back can count."""
+    steps = _waived_steps(scenario, "nothing_twice")
     for load in _appending(scenario):
         if load.find and (load.find.by_height or load.find.counts):
-            yield named(NothingTwice(load=load.name))
+            name = load.name
+            yield named(NothingElseTwice(load=name, steps=steps) if steps else NothingTwice(load=name))
 
 
 def no_stale_read(scenario: Scenario) -> Iterator[Condition]:
@@ -50,7 +55,13 @@ def no_stale_read(scenario: Scenario) -> Iterator[Condition]:
 
 def linearizable(scenario: Scenario) -> Iterator[Condition]:
     """Check the register workloads."""
-    return (named(Linearizable(load=load.name)) for load in scenario.workload if load.register)
+    steps = _waived_steps(scenario, "linearizable")
+    for name in (load.name for load in scenario.workload if load.register):
+        yield named(OtherwiseLinearizable(load=name, steps=steps) if steps else Linearizable(load=name))
+
+
+def _waived_steps(scenario: Scenario, check: str) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(step for waiver in dated_waivers(scenario, check) for step in waiver.steps))
 
 
 def _appending(scenario: Scenario) -> Iterator[Workload]:
@@ -61,7 +72,7 @@ def available(scenario: Scenario) -> Iterator[Condition]:
     """Require the workloads, and the most final fact that has to rise, of a healthy quorum."""
     network, deadline = scenario.network, deadline_of(scenario)
     rising = (check for fact in ("finalized", "height") for check in on_fact(scenario, Progress, fact))
-    lasting = [waiver for waiver in waivers_of(scenario) if is_lasting(waiver)]
+    lasting = [waiver for waiver in waivers_of(scenario) if is_lasting(waiver, scenario.timeline)]
     owed = remaining((check for check in rising if isinstance(check, Named)), lasting, network)
     fact = vars(owed[0].predicate)["fact"] if owed and not scenario.derived.idle else None
     if not network.has_quorum:

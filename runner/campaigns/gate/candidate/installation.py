@@ -25,7 +25,6 @@ from runner.campaigns.gate.candidate.draft import (
     candidate_of,
 )
 from runner.campaigns.model import Series
-from runner.scenario.checks.waivers import WHOLE_RUN
 from runner.scenario.model import Scenario
 from runner.scenario.observers.observe import protocols_of
 from runner.scenario.standard.voting_power import power_facts
@@ -173,33 +172,16 @@ def _follow_ups(steps: Sequence[RawStep], original: str, repeat: str) -> Iterato
 
 
 def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
-    """Extend the network's waivers for a step to the steps that the gate has derived from it.
-
-    A check of the whole run cannot tell steps apart, so its waiver then covers them all. A step that only
-    prepares another is no reason for that.
-    """
+    """Extend the network's waivers for a step to the steps that the gate has derived from it."""
     declared = as_list(draft.raw_network.get("waive", []))
     waivers = deepcopy(declared)
     names = [step["name"] for step in draft.steps if "name" in step]
-    kinds = list(dict.fromkeys(key for step in draft.steps for key in step if key not in STEP_KEYS))
-    for waiver in [waiver for waiver in waivers if "steps" in waiver]:
+    for waiver in (waiver for waiver in waivers if "steps" in waiver):
         own = as_list(waiver["steps"])
-        covered = [step for step in draft.steps if {step.get("name"), *step.keys() - STEP_KEYS} & {*own}]
-        if waiver["check"] in WHOLE_RUN and covered:
-            if all(_only_prepares(step, draft.steps) for step in covered):
-                waivers.remove(waiver)
-            else:
-                waiver["steps"] = kinds
-        elif derived := [name for name in names if name not in own and _origin(name, written) in own]:
+        if derived := [name for name in names if name not in own and _origin(name, written) in own]:
             waiver["steps"] = [*own, *derived]
     if waivers != declared:
         draft.sets["network.waive"] = waivers
-
-
-def _only_prepares(step: RawStep, steps: Sequence[RawStep]) -> bool:
-    """Return whether a fault need not trigger, and another step takes its time from it."""
-    is_optional = any(isinstance(fault, dict) and fault.get("optional") for fault in step.values())
-    return is_optional and any(step.get("name") in str(other.get("at")).split() for other in steps)
 
 
 def _origin(name: str, written: Collection[str]) -> str:
