@@ -405,10 +405,12 @@ class LiveRun:
         expectations = bind(self.scenario_to_judge, self.watch.scenario.derived).expect
         due_at = self.clock.now()
         until, examined = due_at + self._start_wait_s, None
+        has_rare_queries = bool(self.observation.rare_queries)
+        polled_by = self.agent_events.edge_polls.close_run(self.watch, due_at) if has_rare_queries else due_at
         while self.clock.now() < until and not (self.is_abandoned or self.agent_lost):
             if self.watch.history.snapshot is not examined:
                 examined = self.watch.history.snapshot
-                is_owed = self.watch.awaits_observation(expectations)
+                is_owed = self.clock.now() < polled_by or self.watch.awaits_observation(expectations)
                 if not (is_owed or self.watch.awaits_excess(expectations, due_at=due_at)):
                     return
             self.process_events()

@@ -10,6 +10,7 @@ from itertools import islice, product, takewhile
 from math import inf
 
 from runner.judge.claims.fault_verification import Proof, prove
+from runner.judge.claims.full_disks import with_unmet_disks
 from runner.judge.claims.optional_faults import required_proofs, untriggered
 from runner.judge.decision.view import View
 from runner.judge.excuses import doubts, forced_stops
@@ -191,6 +192,9 @@ def judge(
     )
     expectations = with_epoch_caveat(expectations, index, units.get("epoch"))
 
+    if not any(one.verdict == "violated" for one in expectations):
+        proofs = with_unmet_disks(proofs, index, history.memory)
+        required = required_proofs(scenario, proofs)
     injected_proofs = [] if is_control_trial else list(proofs.values())
     faults = tuple(proof.verdict(index.start) for proof in injected_proofs)
     stop_condition_problems = [condition.why_unknown for condition in stop_conditions]
