@@ -367,6 +367,8 @@ class Verdict:
             _drop_if_empty(fault, "remedy", "sides")
         for incident in plain["incidents"]:
             _drop_if_empty(incident, "waived")
+        for waiver in plain["waivers"]:
+            _drop_if_empty(waiver, "line")
         for stop in plain["stops"]:
             _drop_if_empty(stop, "overdue", "version")
         _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats")

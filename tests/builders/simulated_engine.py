@@ -181,6 +181,9 @@ class Hosts:
         states = {n: "none" if n in down else "running" for n in nodes}
         return {"at": self.clock.to_monotonic(self.clock.t), "nodes": states}
 
+    def _invocations(self, **_: Any) -> Mapping[str, Any]:
+        return {"nodes": {}}
+
     def _streams(self, **_: Any) -> Mapping[str, Any]:
         return {"at": self.clock.to_monotonic(self.clock.t), "streams": []}
 

@@ -95,7 +95,7 @@ def with_damage(
     violated = damage.violated_checks()
     standard_failures = {cause.condition for one in results if one.standard for cause in one.causes}
     unviolated = DAMAGE.keys() - {*violated, *standard_failures}
-    waivers = [one for one in checks.waivers if one.check in unviolated]
+    waivers = [one for one in checks.waivers if one.check in unviolated and not one.line]
     # A waiver of some steps has not covered the lost writes that its check reports.
     refused = {DAMAGE[check].kind for check in standard_failures & DAMAGE.keys()}
     incidents = [one for one in incidents if not (one.waived and one.kind in refused)]

@@ -35,7 +35,9 @@ def lines(scenario: Scenario) -> Iterator[str]:
     if "graceful_stop" in scenario.standard and is_disposable(scenario.network):
         yield FINAL_STOP
     for waiver in checks.waivers:
-        scope = ", ".join(filter(None, (waiver.fact, *waiver.nodes, *waiver.steps)))
+        scope = ", ".join(
+            filter(None, (waiver.fact, waiver.line and repr(waiver.line), *waiver.nodes, *waiver.steps))
+        )
         check = f"{waiver.check} ({scope})" if scope else waiver.check
         yield f"waived: {check}, by the {waiver.source}: {waiver.reason}"
     for gap in checks.not_checked:

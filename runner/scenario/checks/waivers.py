@@ -40,7 +40,9 @@ def waivers_of(scenario: Scenario) -> tuple[AppliedWaiver, ...]:
         if waiver.steps and (not steps or _is_undecidable(waiver, scenario.timeline)):
             continue
         nodes, fact = waiver.nodes or (), waiver.fact or ""
-        applied.append(AppliedWaiver(waiver.check, waiver.reason, source, steps, nodes, fact))
+        applied.append(
+            AppliedWaiver(waiver.check, waiver.reason, source, steps, nodes, fact, waiver.line or "")
+        )
     return tuple(dict.fromkeys([*applied, *_twin_waivers(scenario.timeline)]))
 
 
@@ -60,8 +62,8 @@ def _twin_waivers(timeline: Iterable[Step]) -> Iterator[AppliedWaiver]:
                 yield AppliedWaiver(check, reason, f"step {step.name}", nodes=nodes)
 
 
-def is_lasting(waiver: AppliedWaiver, timeline: Sequence[Step]) -> bool:
-    """Return whether a waiver covers the whole run."""
+def is_lasting(waiver: AppliedWaiver, timeline: Sequence[Step] = ()) -> bool:
+    """Return whether a waiver covers the whole run. For a check in ``WHOLE_RUN``, give the ``timeline``."""
     return not waiver.steps or (waiver.check in WHOLE_RUN and len(waiver.steps) == len(timeline))
 
 
@@ -73,7 +75,8 @@ def dated_waivers(scenario: Scenario, check: str) -> list[AppliedWaiver]:
 
 def covers(waiver: AppliedWaiver, check: Named) -> bool:
     """Return whether a waiver is about this condition."""
-    return waiver.check == check.predicate.name and waiver.fact in ("", vars(check.predicate).get("fact"))
+    is_about = waiver.check == check.predicate.name and waiver.fact in ("", vars(check.predicate).get("fact"))
+    return is_about and not waiver.line  # 'no_crash' stays in force, and leaves out that line itself
 
 
 def without_nodes(check: Named, nodes: Iterable[str]) -> Named:

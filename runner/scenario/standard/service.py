@@ -72,7 +72,7 @@ def available(scenario: Scenario) -> Iterator[Condition]:
     """Require the workloads, and the most final fact that has to rise, of a healthy quorum."""
     network, deadline = scenario.network, deadline_of(scenario)
     rising = (check for fact in ("finalized", "height") for check in on_fact(scenario, Progress, fact))
-    lasting = [waiver for waiver in waivers_of(scenario) if is_lasting(waiver, scenario.timeline)]
+    lasting = [waiver for waiver in waivers_of(scenario) if is_lasting(waiver)]
     owed = remaining((check for check in rising if isinstance(check, Named)), lasting, network)
     fact = vars(owed[0].predicate)["fact"] if owed and not scenario.derived.idle else None
     if not network.has_quorum:
