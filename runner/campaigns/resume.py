@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import hashlib
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -13,6 +14,7 @@ from faults.agent.processes.executables import is_program
 from runner.campaigns import trial_identity, trial_records
 from runner.campaigns.attestation import resume_check
 from runner.campaigns.gate import state
+from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.gate.gate_file import network_file_of, scenario_of
 from runner.campaigns.gate.tally import identity_of, short_list
@@ -20,10 +22,19 @@ from runner.campaigns.history import read_history, unrecorded
 from runner.campaigns.model import Baseline, Gate, Result
 from runner.engine.input_hashes import digest
 from runner.records.run_directory import DirectoryError
+from runner.scenario.document.overrides import read_file
+from runner.scenario.document.secrets import file_hash
 
 ORPHAN_TIMEOUT_S = 180.0
 """How long trials may take to heal and end after their campaign was killed."""
 _IMAGE = "--in-cluster image"
+
+
+def _source_hash(path: str) -> str:
+    """Hash a source. Attempts are published, so the hash must not confirm a guess at a secret in the file."""
+    content = None if is_program(path) else read_file(Path(path), path, problems=[])
+    concealed = file_hash(content) if content else ""
+    return digest(path) if concealed in ("", hashlib.sha256(content or b"").hexdigest()) else concealed
 
 
 class Sources:
@@ -46,7 +57,7 @@ class Sources:
 
     def hashes(self) -> dict[str, str]:
         """Return the current hashes of the campaign's input files."""
-        return {path: digest(path) for path in self._files} | self._image
+        return {path: _source_hash(path) for path in self._files} | self._image
 
     def changed(self, before: Mapping[str, str]) -> list[str]:
         """Return the campaign inputs that differ from their recorded hashes.
@@ -84,22 +95,25 @@ def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[s
     return list(dict.fromkeys(changed))
 
 
-def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, listed: Sequence[Result]) -> None:
+def prepare_gate(
+    gate: Gate, path: Path, baseline: Baseline | None, listed: Sequence[Result], again: str = ""
+) -> None:
     """Check that the trials in the folder ``path`` are still valid, then store the gate's definition there.
 
     ``listed`` has the results that the gate last wrote; it is empty for a new gate. Raises GateFolderError if
-    results or inputs have changed, and DirectoryError.
+    results or inputs have changed, advising the command ``again``, and DirectoryError.
     """
+    again = again or GateCommands(gate, path).start_again()
     altered = resume_check.alterations(path) or unrecorded(path, listed)
     if altered:
         raise GateFolderError(
             f"{path}: cannot resume, because its results cannot be verified: {short_list(altered)}; "
-            f"restore them, or start again: seatrial gate {gate.file}"
+            f"restore them, or start again: {again}"
         )
     if changed := changes(gate, path, listed):
         raise GateFolderError(
             f"{path}: cannot resume, because inputs have changed: {short_list(changed)}; "
-            f"restore them, or start again: seatrial gate {gate.file}"
+            f"restore them, or start again: {again}"
         )
     state.define(path, gate, baseline)
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from runner.advised_commands import command
 from runner.api.arguments import Pairs
 from runner.cli.shared import console, inputs
 from runner.cli.shared.options import JsonFlag, Params
@@ -79,7 +80,7 @@ def _describe(result: HealReport) -> list[str]:
     for agent in result.running:
         lines.append(f"agent {agent.pid} belongs to a running trial (runner {agent.runner}): left alone")
     for run in result.unfinished:
-        lines.append(f"{run}: ended without a verdict ('seatrial judge {run}' judges what was recorded)")
+        lines.append(f"{run}: ended without a verdict; to judge what was recorded: {command('judge', run)}")
     for group, error in result.groups.items():
         lines.append(error or f"removed cgroup {group}, left by an agent that has exited")
     for folder, folder_result in result.folders.items():

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from runner.advised_commands import command
 from runner.cli.shared import console
 from runner.reports.formatting import clean
 
@@ -66,7 +66,7 @@ def _copy_example(name: str, destination: Path | None) -> None:
     readme = destination / name / "README.md"
     if readme.exists():
         console.out(f"{readme} explains what to install and how to run it")
-    console.out(f"list the scenarios with: seatrial list {shlex.quote(str(destination))}")
+    console.out(f"list the scenarios with: {command('list', destination)}")
 
 
 def _write_starter_scenario(file: Path) -> None:
@@ -86,6 +86,5 @@ def _write_starter_scenario(file: Path) -> None:
         )
     except OSError as error:
         console.fail(f"{file}: {error.strerror}")
-    console.out(
-        f"{file} written: 'seatrial plan {file}' shows what it would do, 'seatrial run {file}' runs it"
-    )
+    console.out(f"{file} written; to see what it would do: {command('plan', file)}")
+    console.out(f"to run it: {command('run', file)}")

@@ -59,6 +59,7 @@ def judge(
     # ``--scenario``, the stored scenario only supplies the discovered nodes, so its files never run.
     allow_stored_exec = True if allow_exec and not scenario else None
     loaded_scenario = inputs.stored_scenario(folder, allow_exec=allow_stored_exec)
+    needs_exec = bool(loaded_scenario.programs)
     if scenario:
         [loaded_scenario] = inputs.load(
             [scenario], survey=recorded_discovery(loaded_scenario), allow_exec=allow_exec or None
@@ -79,7 +80,12 @@ def judge(
             console.out(run_summary.one_line(verdict, str(folder), paint))
         else:
             text = run_summary.summary(
-                verdict, directory=str(folder), width=width, verbose=verbose or blind_spots, paint=paint
+                verdict,
+                directory=str(folder),
+                width=width,
+                verbose=verbose or blind_spots,
+                paint=paint,
+                allow_exec=needs_exec,
             )
             console.out(text, end="")
     raise typer.Exit(int(verdict["exit_code"]))

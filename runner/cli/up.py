@@ -8,6 +8,7 @@ from typing import Annotated, Any
 
 import typer
 
+from runner.advised_commands import command
 from runner.cli.shared import console, inputs
 from runner.cli.shared.options import AllowExec, File, NetworkFile, NoColor, Params, Seed, Sets
 from runner.records import exit_codes
@@ -86,8 +87,9 @@ class _AddressPrinter:
         if event["event"] == "kept":  # the network is now being kept running
             for node in self._nodes:
                 console.out(f"{node['name']}  {node.get('address', '')}")
+            down = command("down", run=self._out / self._run)
             console.note(
-                "the network is up until Ctrl-C or 'seatrial down'; see also 'seatrial inject' and 'exec'\n"
+                f"the network is up for 'seatrial inject' and 'exec'; stop it with Ctrl-C, or: {down}\n"
                 f"logs and journal: {clean(self._out / self._run)}"
             )
         elif not is_planned_end:

@@ -60,14 +60,17 @@ def truncate(text: str, width: int) -> str:
 def wrap(
     text: str, width: int, *, lines: int | None = None, hanging: str = "", splits_words: bool = False
 ) -> list[str]:
-    """Wrap text to ``width`` characters, and keep each number with its label and unit.
+    """Wrap text to ``width`` characters, and keep commands whole, and each number with its label and unit.
 
     A longer word overflows, unless ``splits_words`` is set.
     ``hanging`` indents all lines but the first. Beyond ``lines`` lines, if given, truncate with an ellipsis.
     """
     import textwrap
 
-    glued = _BESIDE_NUMBER.sub("\0", clean(text))
+    from runner.advised_commands import IN_TEXT
+
+    glued = IN_TEXT.sub(lambda command: command[0].replace(" ", "\0"), clean(text))
+    glued = _BESIDE_NUMBER.sub("\0", glued)
     wrapped = textwrap.wrap(
         glued, width, subsequent_indent=hanging, break_long_words=splits_words, break_on_hyphens=False
     )

@@ -527,7 +527,8 @@ class ProgressReporter:
         tone = {"held": "good", "violated": "bad"}.get(verdict, "warn")
         lines = [self._line(f"verdict: {verdict}", tone)]
         lines += [self._line(f"  {reason}", tone) for reason in event.get("reasons", ())]
-        return [*lines, self._line("the network is kept running until Ctrl-C or 'seatrial down'", "warn")]
+        down = event.get("down", "seatrial down")
+        return [*lines, self._line(f"the network is kept running; stop it with Ctrl-C, or: {down}", "warn")]
 
     def _on_end(self, event: Event) -> list[ProgressLine]:
         """Report the end of the trial, as a problem if it ended early for an abnormal reason."""

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
 import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from runner.advised_commands import command
 from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.model import Detail, Item, Mark
 from runner.reports.digest.omissions import damage_headline, left_out
@@ -36,16 +36,20 @@ def summary(
     height: int = 24,
     paint: Paint | None = None,
     verbose: bool = False,
+    allow_exec: bool = False,
 ) -> str:
-    """Format a run's digest, its details if ``verbose``, and where to go next. ``height`` has no effect."""
+    """Format a run's digest, its details if ``verbose``, and where to go next. ``height`` has no effect.
+
+    ``allow_exec`` is whether a replay needs that flag.
+    """
     paint = paint or Paint()
     lines = digest_lines(run_digest(verdict, log_quotes(verdict, Path(directory))), width, paint)
     lines += detail_lines(verdict, width, paint) if verbose else []
-    report, run = Path(directory, FILE), shlex.quote(clean(directory))
+    report, run = Path(directory, FILE), clean(directory)
     is_missing = report.parent.is_dir() and not report.exists()
-    lines.append(f"Report: seatrial report {run}" if is_missing else f"Report: {clean(report)}")
+    lines.append(f"Report: {command('report', run)}" if is_missing else f"Report: {clean(report)}")
     if verdict["verdict"] != "held":
-        lines.append(f"Repeat: seatrial replay {run}")
+        lines.append(f"Repeat: {command('replay', run, allow_exec=allow_exec)}")
     return "\n".join(lines) + "\n"
 
 

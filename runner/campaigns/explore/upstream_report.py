@@ -11,6 +11,7 @@ from functools import lru_cache
 from itertools import islice
 from pathlib import Path
 
+from runner.advised_commands import command
 from runner.campaigns.explore.continuation import RESOLVED
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.search_space import kind_of
@@ -137,10 +138,10 @@ def upstream_report(finding: Counterexample) -> str:
         parts.append("**A later search, with changed inputs, no longer reproduced it.**")
     if others := [reason for reason in finding.violations if reason != finding.reason and not failures]:
         parts += ["## Other violations in the same run", fenced("\n".join(others))]
-    command = f"seatrial run {finding.file.name}{' --allow-exec' if finding.needs_exec else ''}"
+    repeat = command("run", finding.file.name, allow_exec=finding.needs_exec)
     reproduction = [
         "## Reproduction",
-        f"Save this scenario as `{finding.file.name}` beside the files that it names, and run `{command}`.",
+        f"Save this scenario as `{finding.file.name}` beside the files that it names, and run `{repeat}`.",
         fenced(finding.text, "yaml"),
     ]
     if run := finding.run:

@@ -12,6 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
+from runner.advised_commands import command
 from runner.campaigns import trial_identity
 from runner.campaigns.history import LOST
 from runner.campaigns.model import GateTrial, Result, Series
@@ -214,7 +215,9 @@ class WatchScheduler:
         result = self._result(trial, trial_exit, earlier_folders)
         self.left_fault = result.exit_code == NOT_HEALED
         if self.left_fault:
-            self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
+            self.ended_by = (
+                f"{trial} left a fault behind; to remove it: {command('heal', self._history.trials)}"
+            )
         elif pool.processes.stopped and not result.counts:
             return  # a signal cancelled the trial before it was conclusive, so it runs again on resume
         # A trial that quiet hours cut short says nothing about the network's health.

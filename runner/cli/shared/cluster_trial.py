@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
+from runner.advised_commands import command
 from runner.api import loading
 from runner.campaigns.cluster.trial_job import ENTRYPOINT, discard, stream_events, submit, unpack
 from runner.cli.shared import console, inputs
@@ -40,7 +41,7 @@ def run(
     except NetworkError as error:
         console.fail(str(error), exit_codes.ABORTED)
     if not options.quiet:
-        console.note(f"the trial runs in the cluster as {_reattach_hint(job, context)}")
+        console.note(f"the trial runs in the cluster as {_reattach_hint(job, context, options.out)}")
     follow(job, context, scenario, options)
 
 
@@ -66,7 +67,7 @@ def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: Tri
         if options.exports and result.verdict:
             options.exports.emit_verdict(result.verdict)
     except KeyboardInterrupt:
-        console.note(f"\nthe trial continues in the cluster as {_reattach_hint(job, context)}")
+        console.note(f"\nthe trial continues in the cluster as {_reattach_hint(job, context, options.out)}")
         raise typer.Exit(exit_codes.ABORTED) from None
     except JobEnded as error:
         with contextlib.suppress(NetworkError):  # or a failing image pull would be retried forever
@@ -78,7 +79,7 @@ def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: Tri
         console.fail(f"{error}: {hint}", exit_codes.ABORTED)
     except NetworkError as error:
         console.note(f"seatrial: {clean(str(error))}")
-        console.note(f"the trial continues in the cluster as {_reattach_hint(job, context)}")
+        console.note(f"the trial continues in the cluster as {_reattach_hint(job, context, options.out)}")
         raise typer.Exit(exit_codes.ABORTED) from None
     except OSError as error:
         console.note(f"seatrial: {options.out}: {error.strerror}; choose another folder with --out")
@@ -87,13 +88,14 @@ def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: Tri
     finish([result], options)
 
 
-def _reattach_hint(job: RunnerJob, context: str) -> str:
+def _reattach_hint(job: RunnerJob, context: str, out: Path | None = None) -> str:
     """Name a trial's Job, with the commands to reattach to it and to stop it."""
-    job_arguments = f"{job.name} --context {context} --agents {job.namespace}"
+    place = {"context": context, "agents": job.namespace}
+    follow = command("kube follow", job.name, **place, out=None if out == Path("runs") else out)
     return (
         f"Job {job.namespace}/{job.name}\n"
-        f"  reattach:  seatrial kube follow {job_arguments}\n"
-        f"  stop:      seatrial kube end {job_arguments}"
+        f"  reattach:  {follow}\n"
+        f"  stop:      {command('kube end', job.name, **place)}"
     )
 
 

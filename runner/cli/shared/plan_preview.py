@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import random
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from runner.advised_commands import command
 from runner.cli.shared import console, inputs
 
 if TYPE_CHECKING:
@@ -29,12 +31,26 @@ def make_plan(file: Path, scenario: Scenario, seed: int | None) -> Plan:
     return replace(plan, warnings=(*plan.warnings, *warnings))
 
 
-def format_plan(planned: Plan, seed: int | None) -> str:
-    """Format a plan, with a hint on reproducing it if the seed was random."""
+def format_plan(
+    planned: Plan,
+    seed: int | None,
+    *,
+    network: Path | None = None,
+    params: Sequence[str] = (),
+    sets: Sequence[str] = (),
+) -> str:
+    """Format a plan, with the command that runs it if the seed was random. The rest are the given flags."""
     from runner.plan.render import formats
+    from runner.scenario.document.secrets import conceal_params
 
     width, _ = console.size()
     text = formats.text(planned, width=width)
     if seed is not None or planned.scenario.seed is not None:
         return text
-    return f"{text}\nthe seed is random: 'seatrial run … --seed {planned.seed}' reproduces this plan\n"
+    given = (conceal_params(dict(pair.partition("=")[::2] for pair in pairs)) for pairs in (params, sets))
+    flags = dict(zip(("param", "set"), given, strict=True))
+    scenario = planned.scenario
+    run = command(
+        "run", scenario.file, network=network, **flags, allow_exec=bool(scenario.programs), seed=planned.seed
+    )
+    return f"{text}\nthe seed is random; to run this plan: {run}\n"

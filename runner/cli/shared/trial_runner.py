@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
 from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from runner.advised_commands import command
 from runner.api.trial import complete_trial
 from runner.cli.shared import console
 from runner.cli.shared.trial_results import TrialOptions, TrialResult
@@ -39,9 +41,8 @@ def run_trial(label: str, scenario: Scenario, options: TrialOptions) -> TrialRes
             listeners: list[Listener] = [options.exports.feed] if options.exports else []
             if options.verbose:
                 listeners.append(stack.enter_context(diagnostic_log(scenario, options.out)))
-            listeners.append(
-                stack.enter_context(show_progress(scenario, quiet=options.quiet, color=options.color))
-            )
+            progress = stack.enter_context(show_progress(scenario, quiet=options.quiet, color=options.color))
+            listeners.append(_with_down_command(progress, options.out))
             outcome = engine(scenario, options, partial(_broadcast, listeners))
     except (DirectoryError, JournalError) as error:
         return TrialResult(
@@ -53,6 +54,19 @@ def run_trial(label: str, scenario: Scenario, options: TrialOptions) -> TrialRes
     if result.verdict is not None and options.exports is not None:
         options.exports.emit_verdict(result.verdict)
     return result
+
+
+def _with_down_command(progress: Listener, out: Path) -> Listener:
+    """Add to the ``kept`` event the command that stops this network, which no event can name."""
+    run = ""
+
+    def listener(event: Mapping[str, Any]) -> None:
+        nonlocal run
+        if event["event"] == "run":
+            run = event.get("run", "")
+        progress({**event, "down": command("down", run=out / run)} if event["event"] == "kept" else event)
+
+    return listener
 
 
 def _broadcast(listeners: list[Listener], event: Mapping[str, Any]) -> None:

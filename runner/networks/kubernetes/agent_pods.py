@@ -17,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
+from runner.advised_commands import command
 from runner.networks.agents import deployment, state_directories
 from runner.networks.agents.relay import HostLost, Pipe
 from runner.networks.base import NetworkError
@@ -84,6 +85,7 @@ class AgentPods:
 
         ``state`` is the state directory on each host, and ``complaints`` the local file for their stderr.
         """
+        self._nodes_namespace = place.get("namespace")
         self.namespace = agent_namespace(place)
         self._image = image_of(place)
         self._cluster, self._run, self._state = cluster, run, state
@@ -110,9 +112,11 @@ class AgentPods:
             if error.status != 404:
                 raise
             text = f"there is no namespace '{self.namespace}' for the agents"
-            raise NetworkError(
-                f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
-            ).caused_by("not_created") from None
+            nodes = self._nodes_namespace
+            plan = command("kube plan-rights", namespace=nodes, deploy=not nodes, agents=self.namespace)
+            raise NetworkError(f"{text}; to print the manifest that creates it: {plan}").caused_by(
+                "not_created"
+            ) from None
 
     def start(self, hosts: Iterable[str]) -> None:
         """Deploy an agent to each host that has none. Raises NetworkError naming the host."""

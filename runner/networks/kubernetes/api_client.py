@@ -22,6 +22,7 @@ from runner.networks.kubernetes.formatting import strip_errno
 from runner.networks.kubernetes.kubeconfig import configuration, location
 from runner.networks.kubernetes.retry import Backoff
 
+RIGHTS_ADVICE = "'seatrial kube plan-rights --help' shows how to print the required manifests"
 PAGE = 500
 CONNECT_WITHIN_S = 5.0
 READ_TIMEOUT_S = 30.0
@@ -359,9 +360,7 @@ class Cluster:
         if status == 403 and "is forbidden: User" in detail:
             text = f"no permission to {verb} {kind.plural}{scope}"
             detail = detail.partition("is forbidden: ")[2]
-            return ApiError(
-                f"{text}: 'seatrial kube plan-rights' prints the required RBAC rules ({detail})", status
-            )
+            return ApiError(f"{text} ({detail}): {RIGHTS_ADVICE}", status)
         resource = f"{kind.plural}{f' {name}' if name else ''}{scope}"
         return ApiError(f"the cluster refused to {verb} {resource}: {detail}{suffix}", status)
 

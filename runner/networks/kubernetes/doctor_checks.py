@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
 from importlib.util import find_spec
 from typing import Any
@@ -12,8 +13,6 @@ from runner.networks.kubernetes import rbac
 from runner.networks.kubernetes.agent_pods import agent_namespace
 from runner.networks.kubernetes.api_client import Cluster
 from runner.networks.kubernetes.kubeconfig import current_context
-
-GRANT_COMMAND = "seatrial kube plan-rights {} | kubectl apply -f -"
 
 
 def installed() -> Capability:
@@ -56,7 +55,9 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
     yield Capability(
         "cluster", ok=True, needed=True, detail=f"context '{cluster.context}' responds, Kubernetes {version}"
     )
-    remedy = _grant_remedy(namespace, mechanism, deploys=deploys)
+    plan = rbac.plan_command(agent_namespace(place), "" if deploys else namespace or "NAME", mechanism)
+    apply = shlex.join(["kubectl", "--context", cluster.context, "apply", "-f", "-"])
+    remedy = f"ask the cluster administrator to run: {plan} | {apply}"
     yield Capability(
         "rights",
         ok=not denied,
@@ -69,11 +70,3 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         yield Capability(
             "Helm permissions", ok=not denied_for_helm, needed=False, detail=detail, remedy=remedy
         )
-
-
-def _grant_remedy(namespace: str, mechanism: str | None, *, deploys: bool) -> str:
-    """Return the advice for missing permissions: the command with which an administrator grants them."""
-    flags = "--deploy" if deploys else f"--namespace {namespace or 'NAME'}"
-    if mechanism:
-        flags += f" --mechanism {mechanism}"
-    return "ask the cluster administrator to run: " + GRANT_COMMAND.format(flags)

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from runner.networks.base import NetworkError
-from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Cluster, Json
+from runner.networks.kubernetes.api_client import JOBS, PODS, RIGHTS_ADVICE, ApiError, Cluster, Json
 from runner.networks.kubernetes.exec_stream import ExecStream, exchange
 from runner.networks.kubernetes.pod_status import obstacle
 from runner.networks.kubernetes.pod_template import merged
@@ -28,7 +28,7 @@ BACKOFF_LIMIT = 100
 MADE_WITHIN_S = 20.0
 START_WITHIN_S = 180.0
 EXEC_TIMEOUT_S = 120.0
-NO_POD = "the Job has no pod; 'seatrial kube plan-rights' prints the service account that it needs"
+NO_POD = f"the Job has no pod, perhaps for want of its service account: {RIGHTS_ADVICE}"
 POLL_S = 0.25
 ENDED = ("Failed", "Succeeded")
 PHASES = ("Running", "Pending", "Unknown", *ENDED)
@@ -108,9 +108,7 @@ class RunnerJob:
             if error.status != 404:
                 raise
             text = f"there is no namespace '{namespace}' for the runner"
-            raise NetworkError(
-                f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
-            ) from None
+            raise NetworkError(f"{text}: {RIGHTS_ADVICE}") from None
         return cls(cluster, namespace, created["metadata"]["name"], options=options)
 
     def delete(self) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from runner.advised_commands import command
 from runner.networks.base import NetworkError
 from runner.networks.kubernetes import namespace_lock, trial_access
 from runner.networks.kubernetes.agent_pods import NAMESPACE
@@ -153,14 +154,22 @@ def require_for_deployment(cluster: Cluster, agents: str) -> None:
         *_missing_permissions(cluster, [_OWN_JOBS], agents),
     ]
     if denials:
-        raise denied(denials[0], " --deploy")
+        raise denied(denials[0], agents)
     if not any(one["metadata"]["name"] == agents for one in cluster.list(NAMESPACES)[0]):
-        raise denied(f"there is no namespace '{agents}' for the agents", " --deploy")
+        raise denied(f"there is no namespace '{agents}' for the agents", agents)
 
 
-def denied(problem: str, flags: str = "") -> NetworkError:
+def plan_command(agents: str, namespace: str = "", mechanism: str | None = None) -> str:
+    """Return the command that prints a network's manifests; without ``namespace``, a deployed one's."""
+    own = None if agents == "seatrial" else agents
+    return command(
+        "kube plan-rights", namespace=namespace, deploy=not namespace, agents=own, mechanism=mechanism
+    )
+
+
+def denied(problem: str, agents: str, namespace: str = "", mechanism: str | None = None) -> NetworkError:
     """Return the error for a cluster that is not prepared for trials, which no repeat would change."""
-    text = f"{problem}: 'seatrial kube plan-rights{flags}' prints the required manifests"
+    text = f"{problem}; to print the required manifests: {plan_command(agents, namespace, mechanism)}"
     return NetworkError(text).caused_by("not_created")
 
 
@@ -197,7 +206,7 @@ def require_for_helm(cluster: Cluster, agents: str) -> None:
         return
     denial = next(_missing_permissions(cluster, [_RELEASE_RECORDS], namespace=""), None)
     if denial is not None:
-        raise denied(f"{denial}, which Helm needs", " --deploy")
+        raise denied(f"{denial}, which Helm needs", agents)
 
 
 def _binding_permissions(agents: str) -> tuple[Permission, ...]:

@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from runner.advised_commands import command
 from runner.judge.judge import gc_disabled, index_of
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
@@ -89,7 +90,8 @@ def render_run_report(
         end=scale.end_s,
         moment=focus.at_s,
         recording_graph=data["graph"],
-        folder=folder,
+        judge=command("judge", folder, allow_exec=any(one.runs == "Python" for one in scenario.programs)),
+        replay=command("replay", folder, allow_exec=bool(scenario.programs)),
         recording=pack_data(data),
         **_tables(verdict, index, settings),
     )
