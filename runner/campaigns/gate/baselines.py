@@ -14,6 +14,7 @@ from runner.campaigns.model import Baseline, Gate
 from runner.campaigns.statistics import MIN_TRIALS
 from runner.records.run_directory import folder_name
 from runner.reports.formatting import count
+from runner.scenario.document.secrets import conceal_params
 
 NONE = "none"
 """The value of ``--baseline`` that overrides the gate file's baseline with none."""
@@ -90,7 +91,7 @@ def read(path: Path) -> Baseline:
             recoveries={name: tally.recoveries for name, tally in tallies.items()},
             identities={name: tally.identity for name, tally in tallies.items()},
             problem=f"the baseline is unusable: {invalid}" if invalid else "",
-            params=gate_state.gate.params,
+            params=conceal_params(gate_state.gate.params, keep=False),  # earlier releases stored secrets
         )
     # Without trials, use the results that gate.json records.
     stored = folder.read(path)
@@ -105,7 +106,11 @@ def read(path: Path) -> Baseline:
         for series_name in names
     }
     return Baseline(
-        _name(path, stored.answer), recoveries, stored.identities, problem, params=stored.gate.params
+        _name(path, stored.answer),
+        recoveries,
+        stored.identities,
+        problem,
+        params=conceal_params(stored.gate.params, keep=False),
     )
 
 

@@ -80,7 +80,7 @@ def test_secrets_within_an_argument_are_concealed_once(argument):
 
 
 def test_a_secret_is_also_concealed_where_it_is_repeated_without_its_name():
-    scenario = loaded(document({"run": ["cli", "-a", SECRET], "env": {"PASSWORD": SECRET}}))
+    scenario = loaded(document({"run": ["cli", "-a", SECRET, f"-p{SECRET}"], "env": {"PASSWORD": SECRET}}))
     assert SECRET not in str(scenario)
     assert list(scenario.secrets.values()) == [SECRET]
 
