@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from runner.advised_commands import command
 from runner.cli.shared import console, inputs
 from runner.cli.shared.options import AllowExec, JsonFlag, NoColor, Quiet, RunFolder
 
@@ -63,8 +64,9 @@ def replay(
     )
     for step in scenario.timeline:
         if getattr(step.fault, "where", None) and not quiet:
+            again = command("run", folder / "scenario.yaml", seed=options.seed, allow_exec=allow_exec)
             console.note(
                 f"note: '{step.name}' hits the same nodes, even if they do not meet its 'where' now; "
-                f"to select them again, use 'seatrial run --seed {options.seed}'"
+                f"to select them again: {again}"
             )
     finish([run_trial(str(run), scenario, options)], options)

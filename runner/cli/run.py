@@ -6,7 +6,7 @@ import json as jsonlib
 from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
@@ -198,7 +198,7 @@ def run(
     scenarios = inputs.load(files, network=network, params=param, sets=sets, allow_exec=allowed)
     inputs.require_plannable(zip(files, scenarios, strict=True), seed)
     if dry_run:
-        _print_dry_run(zip(files, scenarios, strict=True), seed)
+        _print_dry_run(zip(files, scenarios, strict=True), seed, network=network, params=param, sets=sets)
         return
     if in_cluster:
         if len(files) * repeat > 1 or options.keep != "never" or keep_failed:
@@ -239,13 +239,13 @@ def run(
     finish(results, options, interrupted=interrupted)
 
 
-def _print_dry_run(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
+def _print_dry_run(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None, **flags: Any) -> None:
     """Print each plan and the resources that its run would create."""
     from runner.networks import drivers
     from runner.networks.base import NetworkError
 
     for file, scenario in scenarios:
-        console.out(format_plan(make_plan(file, scenario, seed), seed), end="")
+        console.out(format_plan(make_plan(file, scenario, seed), seed, **flags), end="")
         try:
             lines = drivers.foretell(scenario.network)
         except NetworkError as error:

@@ -116,10 +116,18 @@ def _report(results: list[TrialResult], options: TrialOptions) -> None:
         rows = [(result.label, result.verdict, result.exit_code, result.message) for result in results]
         console.out(run_summary.runs_table(rows, paint=paint), end="")
         return
-    _report_single(results[0], paint, quiet=options.quiet, verbose=options.verbose or options.blind_spots)
+    _report_single(
+        results[0],
+        paint,
+        quiet=options.quiet,
+        verbose=options.verbose or options.blind_spots,
+        allow_exec=options.allow_exec,
+    )
 
 
-def _report_single(result: TrialResult, paint: Paint, *, quiet: bool, verbose: bool) -> None:
+def _report_single(
+    result: TrialResult, paint: Paint, *, quiet: bool, verbose: bool, allow_exec: bool
+) -> None:
     """Print one trial's summary (one line if ``quiet``), or the reason why it has no verdict."""
     from runner.reports import run_summary
 
@@ -137,6 +145,7 @@ def _report_single(result: TrialResult, paint: Paint, *, quiet: bool, verbose: b
             directory=str(result.directory),
             width=width,
             verbose=verbose,
+            allow_exec=allow_exec,
             paint=paint,
         ),
         end="",
