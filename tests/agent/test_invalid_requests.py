@@ -52,6 +52,7 @@ GOOD: dict[str, dict[str, Any]] = {
     "resume_stop": {"node": "b", "pid": 0},
     "members": {"nodes": ["a"]},
     "programs": {"nodes": ["a"]},
+    "invocations": {"nodes": ["a"], "details": True},
     "watched": {},
     "clock": {"nodes": ["a"]},
     "usage": {"nodes": ["a"], "speeds": {"a": 1000}},
