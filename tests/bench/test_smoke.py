@@ -38,6 +38,7 @@ SMALL = {
     "partition": "4",
     "pods": "40",
     "program_query": "2 --polls 3",
+    "log_search": "--mb 1",
     "log_trigger": "--nodes 2 --rounds 2",
     "power_loss": "--nodes 2 --rounds 2",
     "resources": "10 --seconds 2",
@@ -50,7 +51,7 @@ SMALL = {
 }
 """Arguments of the benchmarks that take a size."""
 MARKS = {
-    **dict.fromkeys(["cli", "graph", "journal", "judged_load", "page", "steps"], ()),
+    **dict.fromkeys(["cli", "graph", "journal", "judged_load", "log_search", "page", "steps"], ()),
     "cluster": [pytest.mark.root, pytest.mark.cluster],
     "contracts": [pytest.mark.root, needs("geth")],
     "deploy": [pytest.mark.root, needs("etcd"), needs("docker-compose")],

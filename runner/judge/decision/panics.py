@@ -34,10 +34,10 @@ def survived(view: View, node: str, fatal: Sequence[str]) -> Iterator[Line]:
     until = min(
         view.until, inf if memory.logs.complete else memory.logs.read_until.get(node, 0.0) - 2 * FOLLOWS_S
     )
-    threads = list(memory.logs.lines(node, THREAD, since, until))
+    threads = [*memory.logs.lines(node, THREAD, since, until), *_unrecovered(view, node, until)]
     lines = [line for pattern in (FATAL, *fatal) for line in memory.logs.lines(node, pattern, since, until)]
-    for line in sorted([*threads, *lines, *_unrecovered(view, node, until)]):
-        is_thread = memory.logs.is_exhaustive and ("panicked" in line.text or line in threads)
+    reports = [*((one, memory.logs.is_exhaustive) for one in threads), *((one, False) for one in lines)]
+    for line, is_thread in sorted(reports):
         if line.end >= since and not _is_judged_otherwise(view, node, line, is_thread=is_thread):
             yield line
 
@@ -67,7 +67,7 @@ def _unrecovered(view: View, node: str, until: float) -> Iterator[Line]:
 
 
 def _is_judged_otherwise(view: View, node: str, line: Line, *, is_thread: bool = False) -> bool:
-    """A graceful stop that ended normally accounts for no dead thread, whatever the node logged after it."""
+    """A clean stop accounts for a fatal level, but not for a panic or a dead thread."""
     processes, states = view.memory.processes, view.memory.states
     exits = (one.t for one in (*processes.crashes, *processes.probe_restarts) if one.node == node)
     stops = (

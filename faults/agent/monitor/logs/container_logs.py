@@ -9,12 +9,12 @@ from datetime import datetime
 from glob import glob
 from typing import NamedTuple
 
+from faults.agent.monitor.logs.word_search import contains
+
 DOCKER_PIECE = 1 << 14
 """The size in bytes at which Docker splits long lines."""
 _MAX_SYMLINKS = 40
 _CRI = re.compile(rb"\d{4}-\d\d-\d\dT\S+ (stdout|stderr) ([PF])(?::\S*)? ")
-_CRI_STREAM = re.compile(rb"std(?:out|err) [PF]")
-_CRI_PARTIAL = re.compile(rb"P(?<= std... P)")
 _STAMP = re.compile(r"(.{19})(\.\d+)?(Z|[+-]\d\d:\d\d)")
 _ESCAPE = re.compile(rb"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|[ -/]*[0-~])")
 _ROOT = re.compile(r"(/proc/\d+/root)(/.*)")
@@ -41,14 +41,16 @@ def strip_escapes(text: bytes) -> bytes:
 
 def may_be_framed(lines: bytes) -> bool:
     """Check cheaply whether any of these lines could be an entry of a container runtime."""
-    return _CRI_STREAM.search(lines) is not None or b'{"log":"' in lines
+    return any(contains(lines, mark) for mark in (b'{"log":"', b" stdout ", b" stderr "))
 
 
 def may_continue(lines: bytes) -> bool:
     """Check cheaply whether any of these lines could be an entry that a later entry continues."""
-    if b'{"log":"' in lines:
-        return max(map(len, lines.split(b"\n"))) >= DOCKER_PIECE
-    return _CRI_PARTIAL.search(lines) is not None
+    if contains(lines, b'{"log":"'):
+        # A piece that long covers one of these windows entirely.
+        step = DOCKER_PIECE // 2
+        return any(lines.find(b"\n", at, at + step) < 0 for at in range(0, len(lines) - step + 1, step))
+    return contains(lines, b"stdout P") or contains(lines, b"stderr P")
 
 
 def parse_timestamp(stamp: str) -> float | None:

@@ -47,3 +47,31 @@ def test_dropped_events_or_a_node_changing_host_are_journalled_as_a_log_gap(even
     followed.handle_event(report(1))
     followed.handle_event(event)
     assert [(fields["from"], fields["t"]) for kind, fields in journal if kind == "log_gap"] == gaps
+
+
+@pytest.mark.parametrize(("declared", "gaps"), [("/var/log/$name", ["n2"]), (None, [])])
+def test_a_declared_log_that_never_appears_is_a_gap(declared, gaps):
+    journal, group = [], SimpleNamespace(find=True, log=declared, members=("n1", "n2"))
+    driver = SimpleNamespace(
+        network=SimpleNamespace(groups=[group]),
+        log_of=lambda name: f"/{name}",
+        link=SimpleNamespace(request=lambda do, **fields: {"absent": ["n1", "n2"]}),
+    )
+    followed = LogFollower(driver, group.members, {"p": "p"}, lambda event, **fields: journal.append(fields))
+    followed.follow()
+    followed.handle_event(report(1))
+    followed.journal_missing(2.0)
+    assert [fields["node"] for fields in journal if "cause" in fields] == gaps
+
+
+@pytest.mark.parametrize(("thread", "has_died"), [("push", False), ("sync", True)])
+def test_an_allowed_line_does_not_fail_a_stop(thread, has_died):
+    driver = SimpleNamespace(network=SimpleNamespace(groups=[]))
+    followed = LogFollower(driver, ["n1"], {"no_crash:allowed:push": "push"}, print)
+    stopped = {
+        "event": "stopped",
+        "node": "n1",
+        "text": f"Exception in thread {thread}:",
+        "thread_died": True,
+    }
+    assert followed.with_crash_line(stopped)["thread_died"] is has_died
