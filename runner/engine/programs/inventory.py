@@ -57,7 +57,7 @@ class Inventory:
         pid, earlier = self._launches.get((node, version), (found["pid"], None))
         if version not in (previous, candidate) or pid != found["pid"]:
             return
-        launch = Launch.of(found["processes"], place)
+        launch = Launch.of(found["processes"], place, [*group.run, *group.versions[candidate].run])
         if earlier:
             launch.learn_outputs(earlier)
         self._launches[node, version] = pid, launch

@@ -9,10 +9,12 @@ import glob
 import os
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
 
+from faults.agent.processes.executables import SCRIPTS
 from runner.engine.input_hashes import FOLDER_BYTES, digest
 from runner.engine.programs import code_files
 from runner.engine.programs.code_files import Process, sha256_of
@@ -21,7 +23,10 @@ _SHELL_STATE = frozenset({"_", "PWD", "OLDPWD", "SHLVL", "PYENV_DIR"})
 _CONFIGURATION = re.compile(
     r"\.(toml|ya?ml|conf|config|cfg|ini|properties|env|xml)$|(conf|genesis|settings|spec|param)[^/]*\.json$"
 )
-_MAX_ENTRIES, _MAX_DEPTH = 2000, 3
+_PLUGIN = re.compile(r"\.(wasm|so[.\d]*)$")
+_APPENDED = re.compile(r">>\s*\S+")
+_STATE = re.compile(r"(?<![a-z])(log|pid|lock)")
+_MAX_ENTRIES, _MAX_DEPTH, _MAX_BYTES = 2000, 3, 1 << 20
 
 
 @dataclass(frozen=True)
@@ -48,8 +53,8 @@ class _Command:
     code: frozenset[str]
     words: Sequence[_Word]
     libraries: frozenset[str]
-    beside: dict[str, str] | None
-    """The configuration files that were installed with the program; None if it has no folder of its own."""
+    beside: frozenset[str] | None
+    """The files that it may load from its own folder; None if it has no such folder."""
 
 
 @dataclass
@@ -61,15 +66,15 @@ class Launch:
     wrappers: set[str] = field(default_factory=set)
     """The programs that supervise the node, other than shells. Their arguments only select what it runs."""
     configuration: dict[str, str] = field(default_factory=dict)
-    """The configuration files in the data folder, where a start script may have put them."""
+    """The files that a start script may have put in place for the node."""
     outputs: set[str] = field(default_factory=set)
     """The files that the node writes, whose content is state."""
     is_hidden: bool = False
     """Whether a process title has overwritten arguments or variables."""
 
     @classmethod
-    def of(cls, processes: Sequence[Process], place: Place) -> Launch:
-        """Read the files that the processes name."""
+    def of(cls, processes: Sequence[Process], place: Place, commands: Sequence[str]) -> Launch:
+        """Read the files that the processes name. ``commands`` has the words of each version's ``run``."""
         launch = cls(place, outputs={path for process in processes for path in process["writes"]})
         for process in processes:
             if process["role"] != "wrapper":
@@ -77,8 +82,9 @@ class Launch:
                 launch.is_hidden |= process["is_hidden"]
             elif not process["is_shell"]:
                 launch.wrappers.update(sha256 for _, sha256 in process["programs"])
-        files = _configuration(place.readable(place.data))
-        launch.configuration = {os.path.join(place.data, name): sha256 for name, sha256 in files.items()}
+        names = filter(_CONFIGURATION.search, _near_top(place.readable(place.data)))
+        paths = [*(os.path.join(place.data, name) for name in names), *_named_by_scripts(commands, place)]
+        launch.configuration = {path: sha256_of(place.readable(path)) for path in paths}
         return launch
 
     def learn_outputs(self, earlier: Launch) -> None:
@@ -121,7 +127,7 @@ class Launch:
             code=frozenset({*hashes, *map(sha256_of, files)}),
             words=[*words, _Word(process["limits"])],
             libraries=frozenset(map(sha256_of, code_files.libraries(process))),
-            beside=_configuration(folder) if self._is_release(folder) else None,
+            beside=_installed(folder, is_script=len(names) > 1) if self._is_release(folder) else None,
         )
 
     def _words(self, texts: Iterable[str], process: Process) -> Iterator[_Word]:
@@ -162,14 +168,36 @@ class Launch:
         return not is_state and code_files.is_own_folder(folder, self.place.project)
 
 
-def _configuration(folder: str) -> dict[str, str]:
-    """Hash the files near the top of a folder that are named like configuration, by relative path."""
+def _near_top(folder: str) -> Iterator[str]:
+    """Return the relative paths of the first entries of a folder, level by level."""
     patterns = ("/".join("*" * depth) for depth in range(1, _MAX_DEPTH + 1))
-    names = (
-        name for pattern in patterns for name in glob.iglob(pattern, root_dir=folder, include_hidden=True)
+    levels = (glob.iglob(pattern, root_dir=folder, include_hidden=True) for pattern in patterns)
+    return islice(chain.from_iterable(levels), _MAX_ENTRIES)
+
+
+def _installed(folder: str, *, is_script: bool) -> frozenset[str]:
+    """Hash the configuration and the plug-ins in a program's folder, and a script's further code."""
+    return frozenset(
+        sha256_of(os.path.join(folder, name))
+        for name in _near_top(folder)
+        if _CONFIGURATION.search(name) or _PLUGIN.search(name) or (is_script and Path(name).suffix in SCRIPTS)
     )
-    return {
-        name: sha256_of(os.path.join(folder, name))
-        for name in islice(names, _MAX_ENTRIES)
-        if _CONFIGURATION.search(name)
-    }
+
+
+def _named_by_scripts(commands: Sequence[str], place: Place) -> Iterator[str]:
+    """Return the small files that the commands or their scripts name, also after a variable such as $data."""
+    texts = [*commands]
+    for path in filter(_is_small, (os.path.join(place.project, word) for word in commands)):
+        with suppress(OSError):
+            content = Path(path).read_bytes()
+            texts += [os.fsdecode(content)] if content.startswith(b"#!") or path.endswith(".sh") else []
+    words = set(re.findall(r"[\w.+-]+(?:/[\w.+-]+)*", _APPENDED.sub("", "\n".join(texts))))
+    names = {name for word in words for name in (word, word.partition("/")[2]) if not _STATE.search(name)}
+    paths = (os.path.join(folder, name) for folder in (place.data, place.project) for name in names)
+    return (os.path.normpath(path) for path in paths if _is_small(place.readable(path)))
+
+
+def _is_small(path: str) -> bool:
+    with suppress(OSError):
+        return os.path.isfile(path) and os.path.getsize(path) <= _MAX_BYTES
+    return False

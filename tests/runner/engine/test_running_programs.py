@@ -26,7 +26,7 @@ pytestmark = pytest.mark.live
 
 PYTHON = f"{os.path.realpath(sys.executable)} -BS"
 SERVER = "import signal, socket, lib\nserver = socket.create_server(('127.0.0.1', 0))\nsignal.pause()\n"
-GROUP = Group("nodes", ("n1",), version="v1", versions={"v2": Version()})
+GROUP = Group("nodes", ("n1",), run=("sh", "start.sh"), version="v1", versions={"v2": Version()})
 
 
 class Project:
@@ -112,6 +112,7 @@ LAUNCHER = "import subprocess, sys\nsubprocess.run([sys.executable, '-BS', sys.a
         (f"PYTHONPATH=./$1 exec {PYTHON} -m node", {}, True),
         (f"{EXEC} --config=$1.toml", {}, True),
         (COPIED_CONFIG, {}, True),
+        (f"cp $1.toml $data/mode; echo $$ > $data/pid; echo $1 >> $data/starts; {EXEC}", {}, True),
         (EXEC, {"v2/README": "new"}, True),
         (EXEC, {"v2/node.py": SERVER + "#"}, False),
         (EXEC, {"v2/lib.py": "#"}, False),
@@ -122,6 +123,9 @@ LAUNCHER = "import subprocess, sys\nsubprocess.run([sys.executable, '-BS', sys.a
         (f"{EXEC} --config=$1.toml", {"v2.toml": "a = 2"}, False),
         (f"{EXEC} < $1.toml", {"v2.toml": "a = 2"}, False),
         (COPIED_CONFIG, {"v2.toml": "a = 2"}, False),
+        (f"cp $1.toml $data/mode; {EXEC}", {"v2.toml": "a = 2"}, False),
+        (f"ln -sf $1.toml active; {EXEC}", {"v2.toml": "a = 2"}, False),
+        (EXEC, {"v2/plugins/late.py": "#"}, False),
         (f"mkdir $data/$1; {EXEC} $data/$1", {}, False),
         (f"ulimit -n 10${{1#v}}; {EXEC}", {}, False),
     ],
