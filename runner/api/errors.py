@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any
 
+from runner.advised_commands import IN_TEXT
 from runner.records import exit_codes
 from runner.records.ci_logs import without_commands
 from runner.reports.formatting import clean
@@ -39,9 +40,10 @@ class SeatrialError(Exception):
         location = [f"run directory: {self.folder}"] if self.folder else []
         text = "\n".join(map(clean, [*self.reasons, *location]))
         # The reasons name command-line flags, so replace those with the corresponding Python arguments.
+        parts = IN_TEXT.split(text)  # an advised command keeps its flags
         for flag, argument in _ARGUMENTS.items():
-            text = text.replace(flag, argument)
-        return without_commands(text)
+            parts[::2] = (part.replace(flag, argument) for part in parts[::2])
+        return without_commands("".join(parts))
 
 
 class InputError(SeatrialError, ValueError):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from typing import Any, Unpack
 
+from runner.advised_commands import command
 from runner.api import arguments, html_reports, loading, output
 from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
@@ -29,6 +30,7 @@ from runner.reports.digest.run import stored_failures
 from runner.reports.digest.text import LOG_WIDTH, item_lines
 from runner.reports.formatting import clean, count
 from runner.reports.html import FILE
+from runner.scenario.document.secrets import conceal_params
 from runner.scenario.model import Scenario
 
 SIMULATIONS = 80
@@ -42,13 +44,13 @@ class SearchResult(CampaignResult):
     Each of its ``findings`` has a ``timeline``, a ``reason`` and a ``file``.
     """
 
-    def __init__(self, search: Search, ended_by: str = "") -> None:
+    def __init__(self, search: Search, ended_by: str = "", again: str = "") -> None:
         # ``ended_by`` says why the search was aborted, and is empty if it finished.
         tally = read_tally(
             search.folder, search.evidence_gap(), search.speculative_kinds(), after=search.earlier_trials
         )
         self.folder, self.findings, self.ended_by = search.folder, tuple(search.findings), ended_by
-        self._text = ended_by or _describe(search, tally)
+        self._text = ended_by or _describe(search, tally, again)
         if ended_by:
             self.exit_code = exit_codes.ABORTED
         elif self.findings:
@@ -150,7 +152,14 @@ def explore(
         return session.finish(SearchResult(search, "; ".join(lines)))
     except SearchError as error:
         raise error_of(error.exit_code, [_with_trials(str(error), search)], None) from None
-    result = SearchResult(search)
+    given = (arguments.assignments("params", params), arguments.assignments("overrides", overrides))
+    param, sets = (conceal_params(dict(pair.partition("=")[::2] for pair in pairs)) for pairs in given)
+    again = command(
+        "explore", scenario, network=session.network, param=param, set=sets, faults=faults, budget=budget,
+        steps=steps, per_network=per_network, keep_going=keep_going, reset=reset, jobs=options.get("jobs"),
+        allow_exec=session.allow_exec, out=search.folder,
+    )  # fmt: skip
+    result = SearchResult(search, again=again)
     html_reports.write_summary(search.folder, result.summary)
     return session.finish(result)
 
@@ -184,7 +193,7 @@ def _with_trials(reason: str, search: Search) -> str:
     return f"{reason}; the trials so far ({tally}) are in {search.folder}{finding}"
 
 
-def _describe(search: Search, tally: SearchTally) -> str:
+def _describe(search: Search, tally: SearchTally, again: str) -> str:
     """Summarise a search for the terminal: its coverage, and each finding or why there is none."""
     trials, report_file = count(search.trials - search.earlier_trials, "trial"), search.folder / FILE
     schedules = count(search.coverage.schedules, "schedule")
@@ -209,7 +218,7 @@ def _describe(search: Search, tally: SearchTally) -> str:
     if search.findings:
         lines += [f"unresolved: {reason}" for reason in search.unresolved]
     for finding in search.findings:
-        lines += _finding_lines(finding)
+        lines += _finding_lines(finding, again)
     return "\n".join(map(clean, lines))
 
 
@@ -228,7 +237,7 @@ def _waiver_lines(search: Search) -> list[str]:
     return lines
 
 
-def _finding_lines(finding: Counterexample) -> list[str]:
+def _finding_lines(finding: Counterexample, again: str) -> list[str]:
     lines = [
         "VIOLATED by this schedule:",
         *(f"  - {flow(step)}" for step in readable(finding.timeline)),
@@ -244,7 +253,7 @@ def _finding_lines(finding: Counterexample) -> list[str]:
     )
     lines.append(f"the violation was {reruns}")
     if finding.is_cut_short:
-        lines.append(f"time ran out; to finish this finding, repeat with --out {finding.file.parent}")
+        lines.append(f"time ran out; to finish this finding: {again}")
     if finding.duplicates:
         lines.append(f"{count(finding.duplicates, 'other schedule')} had the same symptom")
     if finding.hazards:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
+from runner.advised_commands import command
 from runner.campaigns import network_reset, resume, trial_records
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.history import Entry, History, read_entry, read_history
@@ -243,7 +244,8 @@ class TrialPool:
             self._mark_network_locked(attempt.trial, network)
         if code == NOT_HEALED:
             self.left_fault = True
-            self.failure = f"{attempt.trial} left a fault behind; run 'seatrial heal' to remove it"
+            heal = command("heal", self.folder) if self.folder else command("heal")
+            self.failure = f"{attempt.trial} left a fault behind; to remove it: {heal}"
 
     def _has_run(self, series: str) -> bool:
         """Return whether the history has a run of a trial of this series."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json as jsonlib
+import shlex
 from pathlib import Path
 from typing import Annotated
 
@@ -74,7 +75,7 @@ def export(
     text = _serialize(translation.experiment, output)
     if output is not None:
         write_output(output, text)
-    hint = f"{output} written: 'chaos run {output}' runs it"
+    hint = f"{output} written; to run it: chaos run {shlex.quote(str(output))}"
     print_conversion(
         {"experiment": translation.experiment}, text, translation.left_out, output, hint, json=json
     )

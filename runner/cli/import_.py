@@ -8,6 +8,7 @@ from typing import Annotated
 
 import typer
 
+from runner.advised_commands import command
 from runner.cli.shared import console
 from runner.cli.shared.conversion_output import print_conversion, write_output
 from runner.cli.shared.options import JsonFlag, Output
@@ -67,8 +68,8 @@ def import_(
         console.fail(str(error))
     if output is not None:
         write_output(output, translation.text)
-    network_option = "" if translation.complete else " --network FILE"
-    hint = f"{output} written: 'seatrial plan {output}{network_option}' shows what it would do"
+    plan = command("plan", output, network=None if translation.complete else "FILE")
+    hint = f"{output} written; to see what it would do: {plan}"
     notes_field = {"notes": list(translation.notes)} if translation.notes else {}
     print_conversion(
         {"scenario": translation.text, **notes_field},

@@ -58,4 +58,4 @@ def plan(
     if json:
         console.out(jsonlib.dumps(formats.as_json(planned), indent=2, ensure_ascii=False))
     else:
-        console.out(format_plan(planned, seed), end="")
+        console.out(format_plan(planned, seed, network=network, params=param, sets=sets), end="")

@@ -479,9 +479,8 @@ def _agents(cluster: Cluster, network: Network, *, run: str, stderr_file: Path) 
     # ``mechanism`` is set if Chaos Mesh applies the link faults, which needs further permissions.
     settings, mechanism = network.place, network.place.get("mechanism")
     namespace = str(settings["namespace"])
-    mechanism_flag = f" --mechanism {mechanism}" if mechanism else ""
     for denial in rbac.missing(cluster, namespace, agent_namespace(settings), mechanism=mechanism):
-        raise rbac.denied(denial, mechanism_flag)
+        raise rbac.denied(denial, agent_namespace(settings), "" if network.deploy else namespace, mechanism)
     agents = AgentPods(cluster, settings, run=run, state=state_of(namespace), complaints=stderr_file)
     agents.dry_run()
     return agents

@@ -177,7 +177,7 @@ def test_network_used_by_an_earlier_trial_is_reset_when_the_gate_resumes(run, tm
 
 def test_leftover_fault_stops_the_gate_immediately(run):
     _, scheduler, _ = run(gate(("a", 9)), {"a": ["held", "stays"]})
-    assert "left a fault behind; run 'seatrial heal'" in scheduler.ended_by
+    assert "left a fault behind; to remove it: seatrial heal " in scheduler.ended_by
     assert len(scheduler.results) == 2
 
 

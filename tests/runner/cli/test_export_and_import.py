@@ -15,7 +15,7 @@ EXPERIMENT = {
 def test_scenario_round_trips_through_export_and_import(call, folder):
     done = call("export", "good.yaml", "--output", "out.json", "--seed", 5, "--set", "network.nodes.count=6")
     assert (done.exit_code, done.stderr) == (0, "")
-    assert done.stdout == "out.json written: 'chaos run out.json' runs it\n"
+    assert done.stdout == "out.json written; to run it: chaos run out.json\n"
     carried = json.loads((folder / "out.json").read_text())["controls"][0]["provider"]["arguments"][
         "scenario"
     ]

@@ -9,10 +9,10 @@ def test_plan_command_prints_a_command_to_reproduce_the_plan_if_the_seed_is_rand
     for command in (["plan"], ["run", "--dry-run"]):
         output = call(*command, "good.yaml").stdout
         seed = output.partition("seed ")[2].split()[0]
-        assert f"'seatrial run … --seed {seed}' reproduces this plan" in output
-        assert "reproduces this plan" not in call(*command, "good.yaml", "--seed", 3).stdout
+        assert f"to run this plan: seatrial run good.yaml --seed {seed}" in output
+        assert "to run this plan" not in call(*command, "good.yaml", "--seed", 3).stdout
     (folder / "good.yaml").write_text("seed: 4\n" + (folder / "good.yaml").read_text())
-    assert "reproduces this plan" not in call("plan", "good.yaml").stdout
+    assert "to run this plan" not in call("plan", "good.yaml").stdout
 
 
 def test_plan_warns_about_a_missing_cgroup_controller(call, folder, monkeypatch):
