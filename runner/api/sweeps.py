@@ -8,6 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Unpack
 
+from runner.advised_commands import command
 from runner.api import arguments, html_reports, loading, output
 from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
@@ -23,9 +24,11 @@ from runner.limits import MAX_TRIALS
 from runner.networks import drivers
 from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError
+from runner.redaction import placeholders
 from runner.reports import csv_table, plot
 from runner.reports.formatting import count
 from runner.reports.plot_cdf import plot_cdf
+from runner.scenario.document.secrets import conceal_params, conceal_sets
 
 
 def sweep(
@@ -82,7 +85,17 @@ def sweep(
             first_seed=definition.first_seed,
         )
         scheduler.run()
-    return session.finish(_complete(folder, scheduler, gate))
+    concealed = [conceal_params(definition.params), conceal_sets(definition.sets), definition.values]
+    secrets = {label: placeholders.placeholder(label) for label in placeholders.labels_in(concealed)}
+    resume = command(
+        "sweep",
+        path,
+        param=secrets,
+        allow_exec=session.allow_exec,
+        keep_failed=keep_failed,
+        jobs=options.get("jobs"),
+    )
+    return session.finish(_complete(folder, scheduler, gate, resume))
 
 
 def _new_sweep(
@@ -179,7 +192,7 @@ def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
     return code, ended_by
 
 
-def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> CampaignResult:
+def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate, resume: str) -> CampaignResult:
     """Write the sweep's state and reports, warn if it is incomplete, and return its result."""
     code, ended_by = outcome_of(scheduler, gate)
     path = folder.path
@@ -195,7 +208,7 @@ def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate) -> 
     output.write(path / "cdf.svg", plot_cdf(result.summary))
     html_reports.write_summary(path, result.summary)
     if ended_by:
-        remedy = "start a new sweep" if invalid else f"to resume: seatrial sweep {path}"
+        remedy = "start a new sweep" if invalid else f"to resume: {resume}"
         output.warn(f"{ended_by}; {remedy}")
     elif code == exit_codes.INCONCLUSIVE:
         # A series is one combination of values. A result ``counts`` if its trial was conclusive.

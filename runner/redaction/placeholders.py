@@ -68,9 +68,13 @@ def unknown_in(data: Any) -> list[str]:
     return [label for label in labels_in(data) if value_of(label) is None]
 
 
-def request(labels: Iterable[str], command: Sequence[str] = ()) -> str:
-    """Return the message that asks for secrets again, ending with the ``command`` that needs them."""
-    labels = list(labels)
-    variables = " ".join(f"{variable_of(label)}=VALUE" for label in labels)
-    remedy = f"run: {variables} {shlex.join(command)}" if command else f"set {variables}"
-    return f"secrets are not stored ({', '.join(labels)}); fill in the values and {remedy}"
+def request(labels: Iterable[str], words: Sequence[str] = ()) -> str:
+    """Return the message that asks for secrets. ``words`` are the command: seatrial COMMAND FOLDER FLAGS."""
+    from runner.advised_commands import command
+
+    secrets = {label: placeholder(label) for label in labels}
+    text = f"secrets are not stored ({', '.join(secrets)}); set {', '.join(map(variable_of, secrets))}"
+    if not words:
+        return text
+    _, name, folder, *flags = words
+    return f"{text} and run: {command(name, folder, param=secrets)} {shlex.join(flags)}".rstrip()

@@ -303,7 +303,7 @@ def test_inline_secret_is_not_written_to_the_run_directory(trial, scenario):
     assert [f.name for f in files if "sesame" in f.read_text(errors="replace")] == []
     ended = trial(first.directory, EXEC, command="replay").end()
     assert ended.code == 2, str(ended)
-    assert "SEATRIAL_SECRET_CHAOSTOOLKIT_SECRETS_DOOR_PIN=" in ended.err
+    assert "SEATRIAL_SECRET_CHAOSTOOLKIT_SECRETS_DOOR_PIN" in ended.err
 
 
 def test_missing_chaoslib_is_reported_at_the_first_activity(trial, scenario, tmp_path, monkeypatch):

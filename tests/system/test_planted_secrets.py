@@ -174,10 +174,10 @@ def test_a_signed_gate_publishes_no_secret_and_a_replay_asks_for_them(tmp_path):
     for command in (["gate", gate, "--allow-exec"], ["replay", run, "--allow-exec", "--out", "again"]):
         code, output = seatrial(*command, **variables)
         assert code == 2, output
-        assignments, _, words = " ".join(output.split()).partition("run: ")[2].partition(" seatrial ")
-        values = {assignment.partition("=")[0]: SECRETS["param"] for assignment in assignments.split()}
-        assert "SEATRIAL_SECRET_PASSWORD" in values
-        code, output = seatrial(*shlex.split(words), **variables, **values)
+        advice = output.partition("run: seatrial ")[2].strip()
+        assert "--param password=" in advice
+        filled_in = re.sub(r"\$\{SEATRIAL_SECRET_\w+:\?\}", SECRETS["param"], advice)
+        code, output = seatrial(*shlex.split(filled_in), **variables)
         assert code == 0, output
     assert "param" in received(next(tmp_path.glob("again/*/")))
 
