@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
@@ -19,6 +18,7 @@ from runner.campaigns import model, resume
 from runner.campaigns.chart_pins import ChartPins
 from runner.campaigns.gate import state
 from runner.campaigns.gate.candidate.scope import STANDARD, standard_gate
+from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder, GateFolderError, to_json
 from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network, resumed_params
@@ -131,6 +131,16 @@ def gate(
             definition = replace(definition, image=pods.image)
         definition = pins.apply(definition, folder.path, loaded_gate.scenarios)
 
+    flags: dict[str, object] = {
+        "allow_exec": session.allow_exec,
+        "sign": signing_key,
+        "all": run_all,
+        "keep_failed": keep_failed,
+    }
+    flags |= {"in_cluster": True, **asdict(in_cluster)} if in_cluster else {}
+    flags |= {"baseline": baseline} if baseline and not definition.baseline else {}
+    commands = GateCommands(definition, folder.path, {**flags, "jobs": options.get("jobs")})
+
     # The trials that a resumed gate has already run: as cached in its gate.json, and as found in its folder.
     cached_results = stored.cache.results if stored and stored.cache else ()
     earlier_count = len(stored.history.results) if stored else 0
@@ -153,15 +163,17 @@ def gate(
             trials=lambda: session.processes(
                 parallel, _pod_pool(pods, session, folder.path) if pods else None
             ),
-            prepare=lambda: resume.prepare_gate(definition, folder.path, chosen_baseline, cached_results),
+            prepare=lambda: resume.prepare_gate(
+                definition, folder.path, chosen_baseline, cached_results, commands.start_again()
+            ),
         )
-        data = _run(definition, scheduler, folder)
+        data = _run(definition, scheduler, folder, commands)
         # A resumed gate can launch without a new trial, so it may not have tested the current files.
         if stored and data["answer"] == "launch" and len(data["trials"]) == earlier_count:
             output.warn("no trial was left to run; the decision is about the recorded inputs")
         if session.exports:
             session.exports.emit("gate", {name: data[name] for name in ("gate", "answer", "reasons")})
-    return session.finish(_complete(folder.path, data, signing_key))
+    return session.finish(_complete(folder.path, data, signing_key, commands))
 
 
 def _standard_gate(session: Session) -> Path:
@@ -183,7 +195,9 @@ def _announce_refusal(
     session.note("repeating the failed scenarios on the previous version; Ctrl-C skips this")
 
 
-def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> dict[str, Any]:
+def _run(
+    gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder, commands: GateCommands
+) -> dict[str, Any]:
     """Run a gate's trials, store its decision, and return the content of ``gate.json``."""
     try:
         scheduler.run()
@@ -199,12 +213,12 @@ def _run(gate: model.Gate, scheduler: CampaignScheduler, folder: GateFolder) -> 
     except GateFolderError as error:
         raise InputError(str(error)) from None
     except (NetworkError, DirectoryError) as error:
-        remedy = f"; to resume: seatrial gate {folder.path}" if state.is_gate(folder.path) else ""
+        remedy = f"; to resume: {commands.resume()}" if state.is_gate(folder.path) else ""
         raise RunError(f"{error}{remedy}") from None
     return data
 
 
-def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateResult:
+def _complete(folder: Path, data: Mapping[str, Any], key: Path | None, commands: GateCommands) -> GateResult:
     """Write the report and the manifest, and say how an unfinished gate can continue.
 
     ``data`` is the content of ``gate.json``. ``key`` is the file of the key that signs the manifest, if any.
@@ -217,12 +231,9 @@ def _complete(folder: Path, data: Mapping[str, Any], key: Path | None) -> GateRe
         rule["rule"] == "inconclusive" and rule["status"] != "passed" for rule in data["rules"]
     )
     if data["invalid"] or (inconclusive_rule_unmet and not is_complete):
-        flags = [f"--param={name}={value}" for name, value in data.get("parameters", {}).items()]
-        flags += [f"--network={data['network']}"] if data["network"] else []
-        command = shlex.join(["seatrial", "gate", data["file"], *flags])
-        output.warn(f"this gate can no longer launch; start again: {command}")
+        output.warn(f"this gate can no longer launch; start again: {commands.start_again()}")
     elif not is_complete:
-        output.warn(f"to resume: seatrial gate {folder}")
+        output.warn(f"to resume: {commands.resume()}")
     return GateResult(folder, data, is_complete=is_complete)
 
 
