@@ -50,7 +50,7 @@ def test_the_hosts_are_checked_for_the_whole_gate(monkeypatch, tmp_path, step, g
 
 
 def test_a_chain_that_may_rest_without_a_workload_makes_a_gate_blind(monkeypatch, tmp_path):
-    preset = {"protocol": {"blocks": "on_demand"}, "observe": [QUERY]}
+    preset = {"protocol": {"blocks": "on_demand"}, "observe": [QUERY | {"facts": {"height": "height"}}]}
     (file := tmp_path / "resting.yaml").write_text(json.dumps(preset))
     with simulated_run(monkeypatch, tmp_path, gate_needs=needs(), **document(observe=str(file))) as run:
         run.hosts.halts_at = 0.0
