@@ -64,7 +64,9 @@ class NoCrashOrPanic(NoCrash):
             if line and nodes[node][0] is not Observed.MISMATCH:
                 when = f"at {view.at(line.end)}" if line.end >= view.zero else "before the steady state"
                 what = "panicked" if "panic" in line.text.lower() else "reported a crash"
-                nodes[node] = Observed.MISMATCH, f"{what} {when}, although its process lived on: {line.text}"
+                is_stop = view.memory.processes.stop_end(node, -inf, line.end) >= line.start
+                how = "in a graceful stop" if is_stop else "although its process lived on"
+                nodes[node] = Observed.MISMATCH, f"{what} {when}, {how}: {line.text}"
                 found.append(line)
         for node in [node for node, (outcome, _) in nodes.items() if outcome is Observed.MATCH]:
             if gap := self._unsearched(view, node):
