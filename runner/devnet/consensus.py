@@ -41,6 +41,7 @@ KEEP_LAYERS = 4
 SETS_A_LAYER = 32
 PENDING = 16
 SLOT = 0.1
+LATE_ACK = 0.6
 TURNS = 32
 VoteKey = tuple[str, int, str]
 
@@ -198,14 +199,14 @@ class Consensus(Transactions):
 
         Only a block of the current layer is acked. Proposers take turns in the order of their rank, and each
         turn lasts for the fraction ``SLOT`` of the layer. The first proposer's block is acked at once. Any
-        other block is acked only when its turn is over, because a better block may still arrive. ``phase`` is
-        the elapsed fraction of the layer.
+        other block is acked only at ``LATE_ACK``, because a better block may still arrive over a slow link.
+        ``phase`` is the elapsed fraction of the layer.
         """
         head = self.ledger.head
         if self.acked == self.layer or head.layer != self.layer:
             return
         rank = self.ledger.rank(head)
-        if rank != 0 and phase < SLOT * (rank + 1):
+        if rank != 0 and phase < LATE_ACK:
             return
         self.acked = self.layer
         # Two bitmaps of nodes: all that acked the block, and those among them that have no vote history.

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from runner.devnet.config import Config
-from runner.devnet.consensus import Consensus
+from runner.devnet.consensus import LATE_ACK, Consensus
 from runner.devnet.events import (
     Accepted,
     Action,
@@ -420,7 +420,7 @@ class Core(Consensus):
         start = config.start_of(self.layer)
         phase = (now.wall - start) / layer_s  # the fraction of the layer that has passed
         # Proposers take turns in tenths of the layer, during its first half.
-        next_turn_phase = (int(phase / 0.1) + 1) * 0.1 if phase < 0.5 else 1.0
+        next_turn_phase = (int(phase / 0.1) + 1) * 0.1 if phase < LATE_ACK else 1.0
         awaits_block_or_ack = self.ledger.head.layer < self.layer or self.acked != self.layer
         phase_left = (next_turn_phase if awaits_block_or_ack else 1.0) - phase
         return min(0.25, max(0.002, phase_left * layer_s))

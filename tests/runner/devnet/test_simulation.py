@@ -361,3 +361,11 @@ def test_nodes_propose_blocks_in_the_layers_that_their_status_predicts():
     due = {layer + turns: name for name, turns in soon.items() if turns <= 3}
     assert due
     assert {at: by_layer.get(at) for at in due} == due
+
+
+def test_blocks_are_finalized_over_links_as_slow_as_half_a_layer():
+    simulation = start(5, layer_s=0.5)
+    simulation.delay_s = (0.24, 0.25)
+    before = min(finals(simulation))
+    run(simulation, 10)
+    assert min(finals(simulation)) >= before + 10
