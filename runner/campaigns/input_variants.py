@@ -37,7 +37,10 @@ class Variant:
         files = identity.files if cell_identity.files is None else cell_identity.files
         variables = identity.variables if cell_identity.variables is None else cell_identity.variables
         programs = cell_identity.programs or identity.programs
-        self._cells[cell] = replace(cell_identity, programs=programs, files=files, variables=variables)
+        running = max(cell_identity.running, identity.running, key=lambda one: len(one.programs))
+        self._cells[cell] = replace(
+            cell_identity, programs=programs, files=files, variables=variables, running=running
+        )
         return []
 
 

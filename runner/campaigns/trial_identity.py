@@ -102,9 +102,11 @@ class Identity:
         # ``release`` marks the files that the nodes use, as opposed to those of the test.
         program_files = [file.path for file in files if file.release and file.kind == "program"]
         node_programs = [program.name for program in self.programs]
-        running = (program for program in self.running.programs if program.role in ("main", "module"))
-        node_programs += (program.name for program in running)
-        return bool(node_programs) and all(map(_INTERPRETER.search, [*node_programs, *program_files]))
+        named = [*node_programs, *program_files]
+        running = [program.name for program in self.running.programs if program.role in ("main", "module")]
+        if running:  # a start script only led to those
+            named = [name for name in named if not name.endswith(".sh")]
+        return bool(node_programs) and all(map(_INTERPRETER.search, [*named, *running]))
 
     def to_json(self) -> dict[str, Any]:
         """Return the identity as plain data."""

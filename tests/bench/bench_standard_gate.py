@@ -27,7 +27,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as out:
         (file := Path(out, "etcd.yaml")).write_text(yaml.safe_dump(network, sort_keys=False))
         began, before = time.monotonic(), sum(os.times()[:4])
-        gate = seatrial.gate(network=file, params={"old": args.old, "new": args.new}, out=out, progress=False)
+        params = {"old": args.old, "new": args.new}
+        gate = seatrial.gate(network=file, params=params, out=out, progress=False, allow_same=True)
         took_s, trials = time.monotonic() - began, gate.data["trials"]
         print(
             f"{gate.decision} in {took_s:.0f} s; {len(trials)} trials took "

@@ -13,6 +13,7 @@ from runner.engine.programs.code_files import Process
 from runner.engine.programs.launch import Launch, Place
 from runner.networks.description import Group
 from runner.records.running_programs import Role, RunningProgram, replacements
+from runner.redaction import redact
 
 Inspection = Mapping[str, Any]
 """A node in the agent's reply to ``invocations``."""
@@ -70,8 +71,8 @@ class Inventory:
 def _files(process: Process, place: Place | None) -> Iterator[tuple[Role, str, str]]:
     """Yield the role, path and hash of each file that a process runs."""
     for number, (path, sha256) in enumerate(process["programs"]):
-        is_generated = number and place and _is_generated(path, place, is_shell=process["is_shell"])
-        yield "helper" if is_generated else process["role"], path, sha256
+        if not (number and place and _is_generated(path, place, is_shell=process["is_shell"])):
+            yield process["role"], path, sha256
     if place and process["role"] == "main":
         for path in code_files.modules(process, place.project):
             if not _is_generated(path, place, is_shell=False):
@@ -81,10 +82,11 @@ def _files(process: Process, place: Place | None) -> Iterator[tuple[Role, str, s
 
 
 def _is_generated(script: str, place: Place, *, is_shell: bool) -> bool:
-    """Return whether a script was written for this run, and so differs from trial to trial."""
-    if Path(script).is_relative_to(place.run):
+    """Return whether a script was written for this run, so that it may differ each time or hold a secret."""
+    if Path(script).is_relative_to(place.run) and not script.endswith(".jar"):
         with suppress(OSError):
-            return is_shell or Path(place.run).name.encode() in Path(place.readable(script)).read_bytes()
+            text = Path(place.readable(script)).read_text(errors="replace")
+            return is_shell or Path(place.run).name in text or redact(text) != text
         return True
     return False
 

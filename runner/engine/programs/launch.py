@@ -139,7 +139,8 @@ class Launch:
             path = next((os.path.realpath(one) for one in paths if os.path.exists(read(one))), "")
             if path.startswith(("/proc/", "/sys/")) or (os.path.isdir(read(path)) and "/" not in text):
                 path = ""  # a plain word is rarely meant as a folder
-            yield _Word(text, path, "" if path in self.outputs else sha256_of(read(path)))
+            is_input = path not in self.outputs and _is_small(read(path), FOLDER_BYTES)
+            yield _Word(text, path, sha256_of(read(path)) if is_input else "")
 
     def _match(self, one: _Command, other: _Command, outputs: set[str]) -> bool:
         return (
@@ -197,7 +198,7 @@ def _named_by_scripts(commands: Sequence[str], place: Place) -> Iterator[str]:
     return (os.path.normpath(path) for path in paths if _is_small(place.readable(path)))
 
 
-def _is_small(path: str) -> bool:
+def _is_small(path: str, limit: int = _MAX_BYTES) -> bool:
     with suppress(OSError):
-        return os.path.isfile(path) and os.path.getsize(path) <= _MAX_BYTES
+        return os.path.isfile(path) and os.path.getsize(path) <= limit
     return False

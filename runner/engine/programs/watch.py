@@ -164,7 +164,8 @@ class ProgramWatch:
         started = [node for node, one in found.items() if one["listens"] or node in ready]
         self._listeners.update(node for node in started if found[node]["listens"])
         for node in found if is_last else started:
-            self._inventory.add(node, self._groups[node], found[node], has_started=node in started)
+            with suppress(OSError):  # a file that vanished, or that the runner may not read
+                self._inventory.add(node, self._groups[node], found[node], has_started=node in started)
         return started
 
     def _place_of(self, node: str) -> Place:
