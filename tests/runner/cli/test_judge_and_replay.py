@@ -98,6 +98,6 @@ def test_replay_uses_the_recorded_seed_and_targets(call, recorded, engine):
     assert done.exit_code == 0
     scenario, options = engine.asked[0]
     assert scenario.name == "pair"
-    assert options.seed == 41
+    assert (options.seed, options.watches_deadline) == (41, True)
     assert options.choices["split"].targets == ("n1", "n2", "n3", "n4")
     assert options.choices["split"].sides == {"a": ("n1", "n4"), "b": ("n2", "n3")}

@@ -39,6 +39,21 @@ def test_command_line_options_are_passed_to_the_engine(call, engine):
     assert (options.out / "run-1" / "journal.jsonl").exists()
 
 
+@pytest.mark.parametrize(
+    ("flags", "watches"),
+    [
+        ([], True),
+        (["--repeat", 2], True),
+        (["--fail-early"], True),
+        (["--brief"], False),
+        (["--run-name", "t"], False),
+    ],
+)
+def test_only_brief_runs_and_the_trials_of_campaigns_end_before_the_deadline(call, engine, flags, watches):
+    call("run", "good.yaml", *flags)
+    assert {options.watches_deadline for _, options in engine.asked} == {watches}
+
+
 def test_progress_goes_to_standard_error_and_the_summary_to_standard_output(call, engine):
     done = call("run", "good.yaml")
     assert "steady state: the timeline begins" in done.stderr

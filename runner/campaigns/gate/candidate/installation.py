@@ -25,6 +25,7 @@ from runner.campaigns.gate.candidate.draft import (
     candidate_of,
 )
 from runner.campaigns.model import Series
+from runner.scenario.checks.waivers import WHOLE_RUN
 from runner.scenario.model import Scenario
 from runner.scenario.observers.observe import protocols_of
 from runner.scenario.standard.voting_power import power_facts
@@ -172,16 +173,33 @@ def _follow_ups(steps: Sequence[RawStep], original: str, repeat: str) -> Iterato
 
 
 def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
-    """Extend the network's waivers for a step to the steps that the gate has derived from it."""
+    """Extend the network's waivers for a step to the steps that the gate has derived from it.
+
+    Damage that shows only later cannot be dated between a fault and the step that prepares it, so a waiver
+    of such a check covers both.
+    """
     declared = as_list(draft.raw_network.get("waive", []))
     waivers = deepcopy(declared)
     names = [step["name"] for step in draft.steps if "name" in step]
     for waiver in (waiver for waiver in waivers if "steps" in waiver):
         own = as_list(waiver["steps"])
-        if derived := [name for name in names if name not in own and _origin(name, written) in own]:
-            waiver["steps"] = [*own, *derived]
+        added = [name for name in names if name not in own and _origin(name, written) in own]
+        if waiver["check"] in WHOLE_RUN:
+            added += (name for name in _preparations(draft.steps, {*own, *added}) if name not in own)
+        if added:
+            waiver["steps"] = [*own, *added]
     if waivers != declared:
         draft.sets["network.waive"] = waivers
+
+
+def _preparations(steps: Sequence[RawStep], waived: set[str]) -> Iterator[str]:
+    """Yield the steps whose fault need not trigger, and from which a waived step takes its time."""
+    covered = (step for step in steps if waived & {step.get("name"), *step.keys() - STEP_KEYS})
+    anchors = {word for step in covered for word in str(step.get("at", "")).split()}
+    for step in steps:
+        is_optional = any(isinstance(fault, dict) and fault.get("optional") for fault in step.values())
+        if is_optional and step.get("name") in anchors:
+            yield step["name"]
 
 
 def _origin(name: str, written: Collection[str]) -> str:
