@@ -205,7 +205,8 @@ class GateFields(Values):
     """Whether to test one release as the standard gate does: every trial begins with an upgrade to the
     network's last version, the rules ``stops`` and ``checks`` apply, a failed scenario is repeated on the
     previous version, and ``--jobs`` defaults to ``auto``. Needs format 2, and one network. The gate
-    stops before its first fault if it would check no work, or lacks a quorum, a data folder or a capability."""
+    stops before its first fault if it would check neither progress nor a write, or if it lacks a quorum, a
+    data folder or a host's capability."""
     scenarios: Annotated[list[SeriesFields], Field(min_length=1)]
     """Scenarios to run."""
     baseline: str | None = None
