@@ -11,6 +11,8 @@ nodes:
   ready: {port: 2379}
   version: old
   versions:
-    new: {run: [$new, --name, $name, --data-dir, $data, --listen-peer-urls, http://$address:2380]}
+    new:
+      run: [$new, --name, $name, --data-dir, $data, --initial-cluster, $cluster,
+            --listen-peer-urls, http://$address:2380, --initial-advertise-peer-urls, http://$address:2380]
 workload: {send: etcd, rate: 20/s}
 skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -257,24 +257,22 @@ def test_skipped_and_deleted_scenarios_are_listed(tmp_path):
     assert set(standard_scenarios()) - set(loaded.gate.left_out) == set(loaded.scenarios) == {"crash-all"}
 
 
-def test_a_waiver_of_one_fault_does_not_reach_the_next_scenario(tmp_path):
-    waiver = {"check": "no_conflict", "steps": "blackout", "reason": "by design"}
-    loaded = read(tmp_path, only(tmp_path, "outages"), waive=waiver)
-    checked = {
-        name: any(e.name == "no conflict" for e in one.expect) for name, one in loaded.scenarios.items()
-    }
-    assert checked == {"crash-all": False, "crash-f-plus-one": True}
-
-
 @pytest.mark.parametrize(
-    ("steps", "waived"),
-    [("fsync", "disk-stall"), (["stall", "stall-all"], "disk-stall"), ("power_loss", "power-loss")],
+    ("steps", "covered"),
+    [
+        ("upgrade", {"upgrade"}),
+        ("blackout", {"blackout"}),
+        ("fsync", {"stall", "stall-all"}),
+        ("power_loss", {"outage", "stall-all"}),
+    ],
 )
-def test_a_stall_that_only_prepares_a_fault_brings_no_waiver_with_it(tmp_path, steps, waived):
+def test_a_waiver_covers_only_its_steps_and_those_that_prepare_them(tmp_path, steps, covered):
     waiver = {"check": "no_conflict", "steps": steps, "reason": "by design"}
-    loaded = read(tmp_path, only(tmp_path, "power-loss", "disk-stall"), waive=waiver)
-    checked = {name for name, one in loaded.scenarios.items() for e in one.expect if e.name == "no conflict"}
-    assert loaded.scenarios.keys() - checked == {waived}
+    file = only(tmp_path, "outages", "power-loss", "disk-stall")
+    scenarios = read(tmp_path, file, waive=waiver).scenarios.values()
+    assert all(any(e.name == "no conflict" for e in one.expect) for one in scenarios)
+    waivers = (own for one in scenarios for own in standard_checks(one).waivers if own.check == "no_conflict")
+    assert {step for own in waivers for step in own.steps} == covered
 
 
 @pytest.mark.parametrize(("steps", "warnings"), [("power-loss", 1), ("power_loss", 0), ("outage", 0)])
