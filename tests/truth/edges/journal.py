@@ -165,6 +165,7 @@ class Recorder:
             yield at(t + 0.002, "stopping", node="n3", signal="term", timeout_s=10.0)
             yield at(t + 0.02, "stopped", node="n3", took_s=0.018, code=code, forced=False)
             yield at(t + 0.02, "exited", node="n3", pid=8, code=code, expected=True)
+            yield at(t + 0.03, "log_read", nodes=dict.fromkeys(NODES, 1000), behind={})
 
     def _link_checks(self) -> Iterator[Event]:
         counts = {
