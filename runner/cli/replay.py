@@ -18,7 +18,13 @@ EPILOG = (
 )
 
 
-def register(app: typer.Typer) -> None:
+def register(app: typer.Typer    params: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--param", metavar="NAME=VALUE", help="Give a secret again, which the run did not store."
+        ),
+    ] = None,
+) -> None:
     """Add the command."""
     app.command(epilog=EPILOG, short_help="Rerun a trial with the same seed and targets.")(replay)
 
@@ -28,12 +34,6 @@ def replay(
     out: Annotated[
         Path, typer.Option("--out", metavar="DIR", help="Directory in which to create run directories.")
     ] = Path("runs"),
-    params: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--param", metavar="NAME=VALUE", help="Give a secret again, which the run did not store."
-        ),
-    ] = None,
     allow_exec: AllowExec = False,
     json: JsonFlag = False,
     quiet: Quiet = False,

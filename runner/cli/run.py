@@ -137,8 +137,6 @@ def run(
     export: Export = [],  # noqa: B006
     events: Annotated[int | None, typer.Option("--events", hidden=True)] = None,
     run_name: Annotated[str, typer.Option("--run-name", hidden=True)] = "",
-    needs_all_checks: Annotated[bool, typer.Option("--needs-all-checks", hidden=True)] = False,
-    gate_needs: Annotated[str, typer.Option("--gate-needs", hidden=True)] = "null",
     allow_exec: AllowExec = False,
     keep_failed: KeepFailed = False,
     in_cluster: Annotated[
@@ -160,6 +158,8 @@ def run(
     blind_spots: Annotated[
         bool, typer.Option("--blind-spots", help="Find a held run's blind spots even if the run is large.")
     ] = False,
+    needs_all_checks: Annotated[bool, typer.Option("--needs-all-checks", hidden=True)] = False,
+    gate_needs: Annotated[str, typer.Option("--gate-needs", hidden=True)] = "null",
 ) -> None:
     """Run trials: start the network, inject the timeline's faults, heal them and report a verdict.
 
