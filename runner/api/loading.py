@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from runner.api.errors import InputError, RunError
 from runner.api.output import note
+from runner.redaction.advice import secrets_request
 from runner.redaction.names import may_name_secret
 
 if TYPE_CHECKING:
@@ -158,7 +159,7 @@ def require_secrets(scenario: Scenario, command: Sequence[str] = ()) -> None:
     from runner.redaction import placeholders
 
     if labels := placeholders.missing(scenario.secrets):
-        raise InputError(placeholders.request(labels, command))
+        raise InputError(secrets_request(labels, command))
 
 
 def stored_scenario(folder: Path, *, allow_exec: bool | None = None, params: Sequence[str] = ()) -> Scenario:
@@ -229,7 +230,9 @@ def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
             raise InputError(f"{option} {shown}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
         previous_value = pairs.pop(name, value)  # removing it moves a repeated name to the end
         if previous_value != value:
-            note(f"{option} {name} is given more than once: using the last value")
+            is_hidden = may_name_secret(name) or any(mark in value for mark in "@=:")
+            shown = "the last value" if is_hidden else f"'{value}'"
+            note(f"{option} {name} is given more than once: using {shown}")
         pairs[name] = value
     return pairs
 

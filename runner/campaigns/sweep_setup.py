@@ -16,6 +16,7 @@ from runner.campaigns.resume import changes
 from runner.campaigns.sweep import Sweep, read
 from runner.limits import MAX_TRIALS
 from runner.redaction import placeholders
+from runner.redaction.advice import secrets_request
 from runner.reports.formatting import count
 from runner.scenario.document.secrets import conceal_params, file_hash, resupplied
 from runner.scenario.loader import load
@@ -99,7 +100,7 @@ def with_secrets(sweep: Sweep, given: Mapping[str, str], folder: Path, *, allow_
         raise SetupError(f"{folder}: a resumed sweep keeps its original settings: only --times can change")
     if labels := placeholders.unknown_in([params, sweep.sets, sweep.values]):
         command = ["seatrial", "sweep", str(folder), *["--allow-exec"] * allow_exec]
-        raise SetupError(placeholders.request(labels, command))
+        raise SetupError(secrets_request(labels, command))
     return replace(sweep, params=params)
 
 

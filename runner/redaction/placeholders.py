@@ -7,8 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 PLACEHOLDER = re.compile(r"<secret:([a-z0-9_]+)>")
@@ -68,13 +67,6 @@ def unknown_in(data: Any) -> list[str]:
     return [label for label in labels_in(data) if value_of(label) is None]
 
 
-def request(labels: Iterable[str], words: Sequence[str] = ()) -> str:
-    """Return the message that asks for secrets. ``words`` are the command: seatrial COMMAND FOLDER FLAGS."""
-    from runner.advised_commands import command
-
-    secrets = {label: placeholder(label) for label in labels}
-    text = f"secrets are not stored ({', '.join(secrets)}); set {', '.join(map(variable_of, secrets))}"
-    if not words:
-        return text
-    _, name, folder, *flags = words
-    return f"{text} and run: {command(name, folder, param=secrets)} {shlex.join(flags)}".rstrip()
+def request(labels: Sequence[str]) -> str:
+    """Return the message that asks for secrets again."""
+    return f"secrets are not stored ({', '.join(labels)}); set {', '.join(map(variable_of, labels))}"

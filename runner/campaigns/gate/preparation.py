@@ -13,6 +13,7 @@ from runner.campaigns.gate.gate_file import LAST
 from runner.campaigns.gate.state import GateState
 from runner.campaigns.model import Baseline, Gate
 from runner.redaction import placeholders
+from runner.redaction.advice import secrets_request
 from runner.scenario.document.secrets import resupplied
 
 
@@ -45,7 +46,7 @@ def resumed_params(stored: Gate, given: Mapping[str, str], command: Sequence[str
             f"--param {changed[0]}: a gate resumes with the values it began with; start a new gate"
         )
     if labels := placeholders.unknown_in(params):
-        raise SetupError(placeholders.request(labels, command))
+        raise SetupError(secrets_request(labels, command))
     return params
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -85,10 +85,14 @@ class PluginUsage:
             return None
         return self._add_text(kind, name, row["source"], text, str(row.get("path", "")))
 
-    def read(self, kind: str, name: str, path: Path, source: str = _FILE) -> str:
-        """Return a file's text, preferring the stored copy, and record its use. Raises PluginError."""
+    def read(
+        self, kind: str, name: str, path: Path, source: str = _FILE, *, conceal: Callable[[str], str] = str
+    ) -> str:
+        """Return a file's text, preferring the stored copy, and record its use. Raises PluginError.
+
+        ``conceal`` removes the text's secrets.
+        """
         from runner.input_files import decode, read_bytes
-        from runner.scenario.document.secrets import conceal_preset
 
         if (text := self.stored_text(kind, name)) is not None:
             return text
@@ -100,8 +104,7 @@ class PluginUsage:
             raise PluginError(f"'{name}' cannot be read: {error.strerror}") from None
         except UnicodeDecodeError:
             raise PluginError(f"'{name}' cannot be read: save it as UTF-8") from None
-        if kind.endswith("preset"):
-            text = conceal_preset(text, name)
+        text = conceal(text)
         return self._add_text(kind, name, source, text, os.path.abspath(path) if source == _FILE else "")
 
     def _add_text(self, kind: str, name: str, source: str, text: str, path: str) -> str:

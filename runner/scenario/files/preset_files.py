@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -12,6 +13,7 @@ from faults.plugins import PluginError, source_of
 from faults.registry import Registry
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.parse_context import Context
+from runner.scenario.document.secrets import conceal_preset
 from runner.scenario.problems import Loc, Report, nearest_or_all
 
 Parsed = TypeVar("Parsed")
@@ -99,15 +101,16 @@ def read_external(
         return None
     section = str(loc[0])
     kind = _KINDS[section]
+    read = partial(context.plugins.read, kind, use, conceal=partial(conceal_preset, name=use))
     try:
         if use.endswith(SUFFIXES):  # the path of a file
             is_in_network = section == "network" or context.has_network_workload
             folder = context.folder if is_in_network else context.scenario_folder
-            text = context.plugins.read(kind, use, folder / use)
+            text = read(folder / use)
         elif stored_text := context.plugins.stored_text(kind, use):  # a stored run's copy takes precedence
             text = stored_text
         else:  # the preset of an installed package
-            text = context.plugins.read(kind, use, INSTALLED.get(use, Path(use)), source_of("preset", use))
+            text = read(INSTALLED.get(use, Path(use)), source_of("preset", use))
     except PluginError as error:
         context.report.add(loc, str(error))
         return None
