@@ -18,13 +18,7 @@ EPILOG = (
 )
 
 
-def register(app: typer.Typer    params: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--param", metavar="NAME=VALUE", help="Give a secret again, which the run did not store."
-        ),
-    ] = None,
-) -> None:
+def register(app: typer.Typer) -> None:
     """Add the command."""
     app.command(epilog=EPILOG, short_help="Rerun a trial with the same seed and targets.")(replay)
 
@@ -38,6 +32,12 @@ def replay(
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
+    params: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--param", metavar="NAME=VALUE", help="Give a secret again, which the run did not store."
+        ),
+    ] = None,
 ) -> None:
     """Rerun a trial with the same scenario, seed and target nodes."""
     from runner.api.loading import require_secrets
