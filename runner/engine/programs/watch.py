@@ -9,7 +9,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Protocol
 
-from faults.upgrade import Upgrade
 from runner.engine.programs import code_files
 from runner.engine.programs.inventory import Inspection, Inventory
 from runner.engine.programs.launch import Place
@@ -135,7 +134,7 @@ class ProgramWatch:
             upgraded = {
                 node
                 for one in plan.occurrences
-                if isinstance(one.fault, Upgrade) and one.fault.to == [*group.versions][-1]
+                if "version" in one.fault.claims() and getattr(one.fault, "to", "") == [*group.versions][-1]
                 for node in one.chosen.targets
                 if node in group.members[:MAX_NODES]
             }
