@@ -14,7 +14,7 @@ from runner.campaigns.explore.search_space import SearchSpace
 from runner.campaigns.gate import baselines, state
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
-from tests.released.test_released import HERE, called
+from tests.released.test_released import HERE, RELEASES, called
 from tests.runner.campaigns.builders import put
 from tests.runner.campaigns.reference_model import KillTrials
 from tests.runner.campaigns.scripted_project import Project
@@ -26,7 +26,7 @@ SIGNED, INTERRUPTED = (f"{name}/20261225-023957-release" for name in ("gate", "i
 KINDS = ("gate", "interrupted", "sweep", "explore")
 CAMPAIGNS = [
     *(("655a1e8", kind) for kind in (*KINDS, "watch")),
-    *((release, kind) for release in ("7b6cc70a", "30c1310d", "540d88a0", "7b8be64c") for kind in KINDS),
+    *((release, kind) for release in RELEASES[2:] for kind in KINDS),
 ]
 
 
@@ -102,3 +102,10 @@ def test_signed_gate_of_the_latest_release_passes_verification_and_can_serve_as_
     gate = read_gate(stored / "gate.yaml").gate
     baseline = baselines.read(baselines.locate("last", gate, stored / "gate"))
     assert decide(gate, state.load(folder).history.results, baseline).answer == "launch"
+
+
+def test_signed_standard_gate_keeps_its_decision_and_verifies(tmp_path):
+    stored = unpack("3ed1f39d", tmp_path)
+    (folder,) = (stored / "gate").iterdir()
+    assert state.load(folder).decision.answer == json.loads((folder / "gate.json").read_text())["answer"]
+    assert called("verify", str(folder), "--signers", str(stored / "allowed_signers")) == 0

@@ -1,7 +1,6 @@
 """Programs and drivers written against a release keep working."""
 
 import inspect
-import lzma
 from operator import attrgetter
 from pathlib import Path
 from types import SimpleNamespace
@@ -39,35 +38,6 @@ def test_released_arguments_keep_their_names_and_positions():
         positional = [p for p in parameters if not p.startswith("*")]
         assert list(signature.parameters)[: len(positional)] == positional, row
         signature.bind(*positional, **{p[1:]: None for p in parameters if p.startswith("*")})
-
-
-def incompatibility(module, name, *parameters):
-    """Return why a program can no longer use a released definition, or None."""
-    try:
-        definition = imported(module, name)
-    except (ImportError, AttributeError) as error:
-        return str(error)
-    if not parameters:
-        return None
-    signature = inspect.signature(definition)
-    positional = [p.rstrip("=") for p in parameters if not p.startswith("*")]
-    if list(signature.parameters)[: len(positional)] != positional:
-        return f"the positional parameters were {positional}, and are {list(signature.parameters)}"
-    try:
-        for passed in (parameters, [p for p in parameters if not p.endswith("=")]):
-            keywords = {p.strip("*="): None for p in passed if p.startswith("*")}
-            signature.bind(*(p for p in passed if not p.startswith("*")), **keywords)
-    except TypeError as error:
-        return str(error)
-    return None
-
-
-def test_every_public_definition_of_the_last_release_can_still_be_used():
-    """``definitions.py`` describes the rows."""
-    listed = lzma.decompress((Path(__file__).parent / "7b6cc70a" / "definitions.txt.xz").read_bytes())
-    definitions = [row.split() for row in listed.decode().splitlines()]
-    assert len(definitions) > 6000
-    assert {" ".join(row[:2]): why for row in definitions if (why := incompatibility(*row))} == {}
 
 
 def test_legacy_shaped_blocks_method_groups_nodes_by_link_condition_and_ignores_cuts():

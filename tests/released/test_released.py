@@ -17,7 +17,7 @@ from tests.released.widening import Widening
 pytestmark = pytest.mark.long
 
 HERE = Path(__file__).parent
-RELEASES = ["87fb3c1", "655a1e8", "7b6cc70a", "30c1310d", "540d88a0", "7b8be64c"]
+RELEASES = ["87fb3c1", "655a1e8", "7b6cc70a", "30c1310d", "540d88a0", "7b8be64c", "3ed1f39d"]
 """Oldest first: other tests use the runs of the first release."""
 
 

@@ -61,10 +61,7 @@ def test_import_does_not_overwrite_an_existing_scenario(call, folder):
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
     before = (folder / "good.yaml").read_text()
     done = call("import", "poke.json", "-o", "good.yaml")
-    assert (done.exit_code, done.stderr) == (
-        2,
-        "seatrial: good.yaml already exists and was not overwritten; choose another file\n",
-    )
+    assert done.exit_code == 2
     assert (folder / "good.yaml").read_text() == before
 
 

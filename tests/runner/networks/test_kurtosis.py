@@ -113,6 +113,7 @@ def test_invalid_enclave_settings_give_one_error_with_a_remedy(changes, hint):
 )
 def test_ethereum_scenarios_can_be_planned_with_the_kurtosis_network_file(name):
     survey = survey_of(participants("devnet", BEACONS))
-    result = load(SHIPPED / name, network=SHIPPED / "kurtosis.yaml", survey=survey)
+    sets = ["network.disposable=true"] if name == "full-restart.yaml" else []
+    result = load(SHIPPED / name, network=SHIPPED / "kurtosis.yaml", survey=survey, sets=sets)
     nodes = nodes_of(result)
     assert estimate(make(result.scenario, nodes, 1)).plan.open_steps == ()

@@ -175,7 +175,8 @@ def test_kill_of_a_node_that_cannot_be_restarted_is_rejected():
 @pytest.mark.parametrize("fault", ["kill: {of: boot-0, wipe: true}", "restart: {of: boot-0, wipe: true}"])
 def test_validation_warns_about_wiping_a_pod_whose_data_directory_is_unknown(fault):
     lasts = "for: 5s, " if "kill" in fault else ""
-    scenario = load_with_discovery(f"{QUIET}timeline:\n  - {{at: 5s, {lasts}{fault}}}\n")[0].scenario
+    network = QUIET.replace("network:\n", "network:\n  disposable: true\n")
+    scenario = load_with_discovery(f"{network}timeline:\n  - {{at: 5s, {lasts}{fault}}}\n")[0].scenario
     (warning,) = make(scenario, nodes_of(scenario.network), 1).warnings
     assert "boot-0 cannot be wiped because the data directory is unknown" in warning
     assert "set 'wipe: false'" in warning
