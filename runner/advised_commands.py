@@ -9,7 +9,7 @@ import os
 import re
 import shlex
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 
 from runner.redaction import placeholders
 
@@ -31,15 +31,6 @@ def command(name: str, /, *arguments: object, **options: object) -> str:
             if value is not None and value is not False and value != "":
                 words += [f"--{option.replace('_', '-')}", *([] if value is True else [str(value)])]
     return " ".join([_program(name), name, *map(_quote, words)])
-
-
-def secrets_request(labels: Sequence[str], words: Sequence[str]) -> str:
-    """Return the message that asks for secrets. ``words`` are the command: seatrial COMMAND FOLDER FLAGS."""
-    if not words:
-        return placeholders.request(labels)
-    _, name, folder, *flags = words
-    again = command(name, folder, param={label: placeholders.placeholder(label) for label in labels})
-    return f"{placeholders.request(labels)} and run: {again} {shlex.join(flags)}".rstrip()
 
 
 def _program(name: str) -> str:
