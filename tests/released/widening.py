@@ -98,4 +98,7 @@ def _resolved(schema, root):
 
 
 def _alternatives(schema):
-    return schema.get("anyOf") or schema.get("oneOf") or [schema]
+    if isinstance(schema.get("type"), list):
+        return [{**schema, "type": one} for one in schema["type"]]
+    listed = schema.get("anyOf") or schema.get("oneOf")
+    return [one for part in listed for one in _alternatives(part)] if listed else [schema]
