@@ -28,9 +28,17 @@ FOLLOWS_S = 1.0
 """The time within which the recovery or the exit that belongs to a panic follows it."""
 
 
+def log_period(view: View, node: str) -> tuple[float, float]:
+    """Return the period for which the window needs a node's log. The first window includes the start-up."""
+    since = view.since if view.since > view.zero + view.sample_s else -inf
+    # A node that stays down logs nothing, and its log may be gone with its container.
+    down = view.memory.states.spans(node, State.STOPPED) | view.memory.states.spans(node, State.ABSENT)
+    return since, min([view.until, *(start for start, _ in down.overlapping(view.until, view.until))])
+
+
 def survived(view: View, node: str, fatal: Sequence[str]) -> Iterator[Line]:
-    """Yield a node's crash reports and ``fatal`` lines in the window; the first includes the start-up."""
-    memory, since = view.memory, view.since if view.since > view.zero + view.sample_s else -inf
+    """Yield a node's crash reports and ``fatal`` lines in the window."""
+    memory, (since, _) = view.memory, log_period(view, node)
     until = min(
         view.until, inf if memory.logs.complete else memory.logs.read_until.get(node, 0.0) - 2 * FOLLOWS_S
     )

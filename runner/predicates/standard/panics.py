@@ -13,7 +13,6 @@ from runner.judge.decision.view import View
 from runner.judge.findings.evidence import Evidence, Gap, Observed
 from runner.judge.findings.share import names
 from runner.judge.observed.log_index import THREAD
-from runner.judge.observed.node_states import State
 from runner.predicates.logs.log import log_gap
 from runner.predicates.processes.crash import NoCrash
 from runner.records.cause import Cause
@@ -50,10 +49,7 @@ class NoCrashOrPanic(NoCrash):
 
     def is_clean(self, view: View) -> bool:
         """Check that no node has crashed, or logged such a line, at any time."""
-        logs = view.memory.logs
-        is_read = not logs.losses and min(logs.read_until.values(), default=inf) >= view.until
-        may_miss_lines = logs.is_exhaustive and logs.complete and not is_read
-        return super().is_clean(view) and not self._suspects(view) and not may_miss_lines
+        return super().is_clean(view) and not self._suspects(view)
 
     def examine(self, view: View) -> Evidence:
         """Add the first crash report of each target that has not exited, and the gaps in the other logs."""
@@ -87,10 +83,7 @@ class NoCrashOrPanic(NoCrash):
         logs = view.memory.logs
         if not (logs.is_exhaustive and logs.complete and (node in logs.read_until or node in logs.losses)):
             return None
-        since = view.since if view.since > view.zero + view.sample_s else -inf
-        # A node that stays down logs nothing, and its log may be gone with its container.
-        down = view.memory.states.spans(node, State.STOPPED) | view.memory.states.spans(node, State.ABSENT)
-        until = min([view.until, *(start for start, _ in down.overlapping(view.until, view.until))])
+        since, until = panics.log_period(view, node)
         if until <= 0:  # it was never started
             return None
         searched = (name for name in logs.patterns or () if name.startswith(panics.PREFIX))
