@@ -21,9 +21,12 @@ from runner.chaostoolkit.translation.experiment_parser import ExperimentError
 from runner.chaostoolkit.translation.hypothesis import STEADY, Hypothesis
 from runner.chaostoolkit.translation.method import Method
 from runner.chaostoolkit.translation.omission import Omission
+from runner.redaction import placeholders
 from runner.scenario import load
+from runner.scenario.document import yaml_parser
 from runner.scenario.document.chaostoolkit_settings import ControlFields
 from runner.scenario.document.name_resolution import AMOUNTS, RESERVED
+from runner.scenario.document.secret_literals import conceal_document
 from runner.scenario.document.top_level import TOP_KEYS
 from runner.scenario.validation import RESOLVED
 
@@ -112,9 +115,17 @@ def import_(experiment: Mapping[str, Any], *, network: str = "", file: str = "sc
     _import_timeline(state, reserved_names)
     _import_toolkit_section(state)
     _omit_remaining_keys(state)
+    _conceal_secrets(state, file)
     text = _render(state)
     _validate(text, file, "network" in state.data)
     return ImportResult(text, tuple(state.left_out), tuple(state.notes), "network" in state.data)
+
+
+def _conceal_secrets(state: _Import, file: str) -> None:
+    """Leave the experiment's secrets out of the scenario, which is printed or committed."""
+    state.data, _, _ = conceal_document(yaml_parser.of_data(state.data, file), {})
+    if labels := placeholders.labels_in(state.data):
+        state.notes.append(placeholders.request(labels))
 
 
 def _control_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:

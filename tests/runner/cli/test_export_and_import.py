@@ -92,3 +92,12 @@ def test_bad_input_exits_with_2_and_a_one_line_error(call, folder):
         done = call(*arguments)
         assert (done.exit_code, done.stderr) == (2, f"seatrial: {message}\n")
     assert call("export", "bad.json").exit_code == 2
+
+
+def test_import_copies_no_secret_and_names_the_variable_that_supplies_it(call, folder):
+    experiment = {**EXPERIMENT, "secrets": {"door": {"pin": "sesame-90210"}}}
+    (folder / "poke.json").write_text(json.dumps(experiment))
+    done = call("import", "poke.json", "--json")
+    assert done.exit_code == 0
+    assert "sesame" not in done.output
+    assert "SEATRIAL_SECRET_CHAOSTOOLKIT_SECRETS_DOOR_PIN" in json.loads(done.stdout)["scenario"]
