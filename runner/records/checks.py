@@ -159,7 +159,7 @@ _ROWS = (
         module="nodes",
         result="no crash",
         words={"": Words("no crash", "no node exits unexpectedly or panics")},
-        about="No node or helper exits unexpectedly, or logs a [panic, a dead thread or a fatal error](#panics).",
+        about="No node or helper exits unexpectedly, or logs a [panic or a dead thread](#panics).",
         damage=Damage("crash", "a crash", 8),
         forbids_event=True,
     ),

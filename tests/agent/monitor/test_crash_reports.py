@@ -65,6 +65,7 @@ def test_real_programs_crash_only_if_a_thread_died_or_the_level_is_fatal(log, fo
         (f'level=info msg="imported blo{JAVA}', "thread"),
         ("syncing 40%\rpanic: nil map", "panic"),
         (f"2027-01-05 11:00:00 ERROR app::hook: {RUST}", "panic"),
+        (f"2027-01-05 11:00:00 ERROR app::hook: a task has failed, {RUST}", "panic"),
         (f"INFO   | jvm 1    | 2027/01/05 11:00:00 | {JAVA}", "thread"),
         (json.dumps({"level": "error", "message": JAVA}), "thread"),
         (f'level=error msg="{RUST}"', "panic"),

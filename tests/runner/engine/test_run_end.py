@@ -24,12 +24,12 @@ def finished(monkeypatch, folder, keys, halts_at=float("inf")):
     return run, [one.phase for one in results if one.verdict == "violated"]
 
 
-@pytest.mark.parametrize("name", SCENARIOS)
-def test_a_halt_just_before_the_planned_end_is_a_violation(monkeypatch, tmp_path, name):
+@pytest.mark.parametrize(("name", "left_s"), [("always", 2), ("after", 3), ("standard", 2)])
+def test_a_halt_just_before_the_planned_end_is_a_violation(monkeypatch, tmp_path, name, left_s):
     healthy, violated = finished(monkeypatch, tmp_path / "healthy", SCENARIOS[name])
     assert not violated
     (end,) = healthy.when("heal")
-    _, violated = finished(monkeypatch, tmp_path / "halts", SCENARIOS[name], halts_at=end - 3)
+    _, violated = finished(monkeypatch, tmp_path / "halts", SCENARIOS[name], halts_at=end - left_s)
     assert violated == ["always" if name == "always" else "after"]
 
 

@@ -34,7 +34,7 @@ _THEN_ERROR = r'(?:[:!]| at:|"(?!:)|$| \w*Error\b)'
 _REPORTS = {
     PANIC: [
         (_PANIC_WORD, rf"{_LINE_START}(?:panic: |panicked at )"),
-        ("panicked", r"[Tt]hread '[^'\n]{0,200}'(?: \(\d+\))? panicked"),
+        ("panicked", r"(?P<thread>[Tt]hread '[^'\n]{0,200}'(?: \(\d+\))? panicked)"),
         ("panicked", r"The application panicked \(crashed\)"),  # color-eyre
         ("panic.", r'(?P<field>panic\.(?:file|location))"?[=:]'),  # hooks that use the tracing crate
         (_PANIC_WORD, _level_field("d?panic")),
@@ -105,6 +105,7 @@ _OTHER_LEVEL = re.compile(
 )
 _NO_PROSE = re.compile(rf"\[[^\[\]]*\]|(?<!\S)(?:{_LEVELS}):?(?!\S)")
 _PLAIN_WORD = re.compile(r"(?<!\S)(?:[a-z]{2,}|[A-Z][a-z]{3,})[:,]?(?= )")
+_ERROR_LEVEL = re.compile(rf'{_LEVEL_KEY}(?i:error)\b|^[^"=]{{0,60}}\b(?:ERROR|ERR|EROR|CRIT)\b')
 _QUOTE_OPENS = re.compile(r"(?:['`(]|(?<!\bmsg)=|\\[n\"])$")
 _CONTEXT_CHARS = 500
 
@@ -155,5 +156,7 @@ def _is_quoted(report: re.Match[str]) -> bool:
     before = before[-_CONTEXT_CHARS:]
     if _QUOTE_OPENS.search(before):
         return True
+    if report.lastgroup == "thread" and _ERROR_LEVEL.search(line, 0, _CONTEXT_CHARS):
+        return False  # a panic hook may put words of its own first
     # Without a space before it, the report has interrupted another thread's line.
     return before[-1:].isspace() and len(_PLAIN_WORD.findall(_NO_PROSE.sub("", before))) > 1
