@@ -6,6 +6,7 @@ import itertools
 import json
 import math
 import os
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -29,6 +30,7 @@ from runner.networks.deploy.variables import is_isolated
 from runner.networks.drivers import driver_keys
 from runner.plan.validate.host_requirements import step_requirements
 from runner.records.blind_spots import DEFECTS
+from runner.records.gate_gaps import GapCause
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.corrections import root_causes
 from runner.scenario.document.overrides import read_file
@@ -87,7 +89,7 @@ def read_gate(
     series = reader.series()
     if not report.found:  # a scenario that failed to load may have declared them
         _check_params(params, reader.declared, reader.scenarios, report)
-    if not (series or reader.without_data or report.found):
+    if not (series or reader.unmet or report.found):
         reasons = "; ".join(f"{name}: {reason}" for name, reason in reader.left_out.items())
         report.add(("scenarios",), f"the network supports none of the scenarios ({reasons})", key=True)
     if reader.base and not report.found:
@@ -135,7 +137,7 @@ def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
         candidate=candidate_of(reader.base),
         caveats=(*scope.caveats(reader.base), *(text for one in gate.series for text in one.caveats)),
         left_out={**gate.left_out, **missing},
-        gaps=tuple(known_gaps(reader.base.network, reader.scenarios, reader.without_data)),
+        gaps=tuple(known_gaps(reader.base.network, reader.scenarios, reader.unmet)),
         auto_jobs="parallel" not in fields.limits.model_fields_set,
     )
 
@@ -198,8 +200,8 @@ class _Reader:
     declared: list[str] = field(default_factory=list)
     """The parameters of all scenarios, and those that their network files use."""
     left_out: dict[str, str] = field(default_factory=dict)
-    without_data: list[str] = field(default_factory=list)
-    """Those of ``left_out`` that lack only a data folder."""
+    unmet: dict[GapCause, list[str]] = field(default_factory=lambda: defaultdict(list))
+    """Those of ``left_out`` that lack only a line in the network file, by cause."""
     base: Scenario | None = None
     """With ``candidate``, the network that the scenarios share."""
     _invalid_networks: set[str] = field(default_factory=set)
@@ -323,7 +325,7 @@ class _Reader:
         except NoDataFolder:
             # Any other reason to leave the scenario out comes first, because a data folder would not help.
             on_candidate(series, content, base, [name for name in item.adapt if name != "disk"])
-            self.without_data.append(series.name)
+            self.unmet["no_data"].append(series.name)
             raise
 
     def _unloaded_series(self, item: SeriesFields, raw: Mapping[str, Any], loc: Loc) -> Series:
@@ -382,6 +384,8 @@ class _Reader:
         ):
             is_unversioned = item.sweep == "versions" and not series.values
             self.left_out[name] = "no running group declares 'versions'" if is_unversioned else reason
+            if self._fields.candidate and scenario and network_support.lacks_only_start_command(scenario):
+                self.unmet["no_start"].append(name)
             return None
         if loaded.problems and self._fields.candidate:  # the fitted timeline has no lines to point at
             as_written = network_support.load_series(replace(series, sets={}), self._survey).problems

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns.model import Series
-from runner.networks.drivers import nodes_of
+from runner.networks.drivers import group_of, nodes_of
 from runner.plan.model import PlanError
 from runner.plan.planner import make
 from runner.scenario.document import overrides, yaml_parser
@@ -109,6 +109,14 @@ def why_unsupported(
     if network_of(series, raw, survey) and is_valid_without_network(series, allow_exec=allow_exec):
         return _HINT.sub("", loaded.problems[0].message)
     return ""
+
+
+def lacks_only_start_command(scenario: Scenario) -> bool:
+    """Return whether an unsupported scenario could run if each group of existing processes had a ``run``."""
+    if group_of(scenario.network.driver):  # containers and pods are started by their platform, or never
+        return False
+    groups = tuple(replace(group, stay_down=frozenset()) for group in scenario.network.groups)
+    return not _driver_limit(replace(scenario, network=replace(scenario.network, groups=groups)))
 
 
 def _driver_limit(scenario: Scenario) -> str:

@@ -8,7 +8,7 @@ from dataclasses import replace
 from runner.campaigns.gate.tally import short_list
 from runner.judge.standard.blindness import blind_gap
 from runner.networks.drivers import driver_keys
-from runner.records.gate_gaps import Gap
+from runner.records.gate_gaps import Gap, GapCause
 from runner.scenario.model import Network, Scenario
 
 _NO_QUORUM = Gap(
@@ -20,9 +20,9 @@ _NO_QUORUM = Gap(
 
 
 def known_gaps(
-    network: Network, scenarios: Mapping[str, Scenario], without_data: Sequence[str]
+    network: Network, scenarios: Mapping[str, Scenario], unmet: Mapping[GapCause, Sequence[str]]
 ) -> Iterator[Gap]:
-    """Yield the gaps of a gate's ``scenarios``. Those in ``without_data`` lack only a data folder."""
+    """Yield the gaps of a gate's ``scenarios``. Those in ``unmet`` lack a line in the network file."""
     blind = {name: gap for name, scenario in scenarios.items() if (gap := blind_gap(scenario))}
     if blind:
         gap = next(iter(blind.values()))
@@ -33,7 +33,7 @@ def known_gaps(
         )
     if not all(scenario.network.has_quorum for scenario in scenarios.values()):
         yield _NO_QUORUM
-    if without_data:
+    if without_data := unmet.get("no_data"):
         is_local = driver_keys(network.driver).starts_nodes
         remedy = "pass $data to the nodes as their data folder" if is_local else "set 'data' in each group"
         yield Gap(
@@ -41,4 +41,11 @@ def known_gaps(
             f"{', '.join(without_data)} cannot run, because the nodes' data folder is unknown; "
             f"{remedy}, or skip what does not apply to nodes without a disk",
             {"skip": dict.fromkeys(without_data, "WHY")},
+        )
+    if without_start := unmet.get("no_start"):
+        yield Gap(
+            "no_start",
+            f"{', '.join(without_start)} cannot run, because nothing is known to start a node again; "
+            "set 'run' in each group, or skip them",
+            {"skip": dict.fromkeys(without_start, "WHY")},
         )

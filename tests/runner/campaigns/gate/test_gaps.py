@@ -123,3 +123,13 @@ def test_a_gap_that_a_trial_finds_settles_the_gate():
     decision = decide(standard, results("a", "?", gaps=(gap,)))
     assert (decision.answer, decision.is_settled, decision.gaps) == ("cannot tell", True, (gap,))
     assert not decide(replace(standard, gaps=(gap,)), []).is_settled
+
+
+@pytest.mark.parametrize(("start", "expected"), [({}, ["no_start"]), ({"run": ["node"]}, [])])
+def test_existing_processes_need_a_start_command(tmp_path, start, expected):
+    nodes = {"count": 4, "find": {"netns": "$name"}, **start}
+    file = only(tmp_path, "crash-all", "partition-halves", "disk-stall")
+    keys = {"driver": "attach", "disposable": True, "quorum": "1/2", "observe": observe("height")}
+    loaded = read(tmp_path, file, nodes=nodes, **keys)
+    assert causes(loaded) == expected
+    assert [[*gap.add["skip"]] for gap in loaded.gate.gaps] == [["crash-all"]] * len(expected)
