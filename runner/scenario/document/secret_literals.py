@@ -22,13 +22,18 @@ _PASSED_ON = _COMMANDS | _NAMED_VALUES | _PAYLOADS | {"http", "prometheus", "bod
 _CREDENTIALS = frozenset({"login", "token"})
 METADATA = frozenset({"parameters", "sweep", "resolved"})
 _EMBEDDED = re.compile(
-    r"://[^/\s:@<]*:(?P<password>[^/\s,]+)@|https?://(?P<token>[^/\s:@]+)@"
+    r"://[^/\s:@<]*:(?P<password>[^/\s,]+)@|(?:https?|wss?|nats|tls)://(?P<token>[^/\s:@]+)@"
+    r"|(?:http|ws)s?://[^/\s@]+(?:/ws)?/v[23]/(?P<apikey>(?!0x)(?=[\w-]*\d)[\w-]{20,})(?![\w/-])"
+    r"|(?<![\w.-])[\w.-]+:(?P<dsn>[^\s@]+)@(?=(?:tcp|unix)\()"
     r"""|(?<![\w.-])(?P<name>[\w.-]+)(?:=|"\s*:\s*(?="))"""
     r"""(?P<value>"[^"]*"|'[^']*'|(?![a-z]+://)[^\s&;,"']+)"""
     r"""|(?<!\S)(?P<option>--[\w.-]+) +(?P<argument>"[^"]*"|'[^']*'|[^\s"'-][^\s;"']*)"""
     r"|(?i:(?P<header>authorization|x-[\w-]+): +(?P<field>[^\"'\n]+))"
 )
-"""A URL's user information, ``NAME=VALUE``, a JSON member, an option of a script, or an HTTP header."""
+"""A URL's user information or hosted-RPC key, a Go DSN, ``NAME=VALUE``, a JSON member, an option of a script,
+or an HTTP header."""
+_USER_NAME = re.compile(r"(?i)(?:.*[_-])?user(?:name)?|-u")
+_LOGIN = re.compile(r"([A-Za-z][\w.-]*:)(\S+)")
 _VARIABLE = re.compile(r"\$\$|(\$(?:\{[^}]*\}|\([^)]*\)|[a-z][a-z0-9_.-]*))")
 _REFERENCE = re.compile(r"(?:(?:Bearer|Basic) )?\$\{?([a-z][a-z0-9_-]*)\}?")
 
@@ -99,6 +104,9 @@ class Concealer:
 
     def _named(self, text: str, name: str, label: str, is_escaped: bool) -> str:
         """Conceal a value if it is a secret, apart from the variables in it."""
+        login = _USER_NAME.fullmatch(name) and _LOGIN.fullmatch(text)
+        if login and (names.is_distinctive(login[2]) or "$" in login[2]):  # not ``postgres:postgres``
+            return login[1] + self._named(login[2], "password", label, is_escaped)
         if reference := _REFERENCE.fullmatch(text):
             if names.is_secret_name(name):
                 self.parameters.add(reference[1])

@@ -99,6 +99,7 @@ def test_quotes_settings_and_handled_errors_are_no_crashes(log, form):
         "INFO [01-05|11:00:00.001] set the logger level=crit",
         "2027-01-05 11:00:00 [INFO] FATAL errors so far: 0",
         "INFO abort on panic: false",
+        "  panic: false",
         "ERROR dial failed; fatal=false",
         "ERROR panic: nil map (recovered)",
         "2027-01-05 11:00:00.001 UTC [77] FATAL:  the database system is starting up",

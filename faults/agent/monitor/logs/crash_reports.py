@@ -33,7 +33,7 @@ _IN_THREAD = r"(?i:un(?:caught|handled) (?:exception|error|throwable) (?:in|on|f
 _THEN_ERROR = r'(?:[:!]| at:|"(?!:)|$| \w*Error\b)'
 _REPORTS = {
     PANIC: [
-        (_PANIC_WORD, rf"{_LINE_START}(?:panic: |panicked at )"),
+        (_PANIC_WORD, rf"{_LINE_START}(?:panic: (?!(?:true|false)$)|panicked at )"),
         ("panicked", r"(?P<thread>[Tt]hread '[^'\n]{0,200}'(?: \(\d+\))? panicked)"),
         ("panicked", r"The application panicked \(crashed\)"),  # color-eyre
         ("panic.", r'(?P<field>panic\.(?:file|location))"?[=:]'),  # hooks that use the tracing crate

@@ -55,6 +55,7 @@ def test_a_secret_parameter_reaches_only_the_node(name, text, value):
         *(("password_file", "pw"), ("jwt_secret", "./jwt"), ("private_key", "keys/n1.pem")),
         *(("secret_shares", "5"), ("secret_name", "db-login-2"), ("password", "none"), ("bypass", SECRET)),
         *(("peer", "enode://ab12cd34ef56ab12@10.0.0.1:30303"), ("url", "http://host:80/a@b?key=name")),
+        *(("peer", "tcp://ab12cd34ef56ab12@10.0.0.1:26656"), ("args", "--user=postgres:postgres")),
     ],
 )
 def test_other_parameters_stay_visible(name, text):
@@ -69,6 +70,12 @@ def test_other_parameters_stay_visible(name, text):
         *("http://me:S@host/", "https://S@host/x", "redis://:S@$address:1", "ws://h/?a=1&apikey=S&b=2"),
         *("--rpc=http://me:S@host", "--password=S", "--mnemonic=S S", "-Ddb.password=S", "a=1,token=S,b=2"),
         *("PGPASSWORD=S psql; true", "run --requirepass 'S' $$HOME", '{"password": "S"}', "X-Api-Key: S"),
+        *(
+            "nats://S@host:4222",
+            "--dsn=root:S@tcp(db:3306)/app",
+            "--user=root:S",
+            "https://rpc.test/v3/S123456",
+        ),
     ],
 )
 def test_secrets_within_an_argument_are_concealed_once(argument):
