@@ -22,7 +22,7 @@ from runner.campaigns.explore.step_names import readable
 from runner.campaigns.explore.tally import SearchTally, read_tally
 from runner.campaigns.gate.gate_file import shared_network
 from runner.chaostoolkit.translation.yaml_writer import flow
-from runner.networks.drivers import may_destroy
+from runner.networks.drivers import is_disposable
 from runner.plan.validate import ownership
 from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError
@@ -168,7 +168,7 @@ def _record_skipped_faults(search: Search, scenario: Scenario, session: Session)
     """List in a search's coverage the default faults that it cannot use with this scenario."""
     if reason := why_no_disk_faults(scenario.network):
         search.coverage.skipped.append(f"disk faults except wipes: {reason}")
-    if not may_destroy(scenario.network):
+    if not is_disposable(scenario.network):
         skipped = f"wipes, and stops of all nodes; if the network may suffer them, {ownership.REMEDY}"
         search.coverage.skipped.append(skipped)
         session.note(f"skipping {skipped}")

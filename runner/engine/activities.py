@@ -20,7 +20,7 @@ from runner.engine.interfaces import EventLoop, Timeline
 from runner.engine.request_steps import RequestSteps
 from runner.judge.signals.expressions import probes
 from runner.networks.agents.link import LinkError
-from runner.networks.drivers import is_disposable
+from runner.networks.drivers import is_created
 from runner.plan.model import PlanError, PlannedChange
 from runner.plan.planner import finish
 from runner.records.events.run import ActivityEvent, ProbeEvent, Result
@@ -331,7 +331,7 @@ class Activities:
         """Undo the unfinished ``request`` steps of a network that outlives the run; describe those left."""
         live, requests, network = self._live, self._requests, self._scenario.network
         # A network that Seatrial started or deployed ends with the run, so it needs no undo.
-        if is_disposable(network):
+        if is_created(network):
             requests.close()
             return []
         requests.undo_now()

@@ -13,7 +13,7 @@ from runner.engine.scheduler import Scheduler
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.run_so_far import STOP_REPORT_S
 from runner.judge.standard.unstopped_versions import unstopped_versions
-from runner.networks.drivers import is_disposable
+from runner.networks.drivers import is_created
 from runner.records.events.nodes import FinalStopEvent
 from runner.records.events.run import ProgressEvent
 from runner.records.events.writing import emit
@@ -39,7 +39,7 @@ class FinalStopContext(EventLoop, Protocol):
 def stop_each_version(live: FinalStopContext, scenario: Scenario) -> None:
     """Stop the versions that no step has stopped, if the network is the run's own. Raises LinkError."""
     network = scenario.network
-    if "graceful_stop" not in scenario.standard or not is_disposable(network):
+    if "graceful_stop" not in scenario.standard or not is_created(network):
         return
     nodes = [
         running[-1]

@@ -169,11 +169,11 @@ def _import_object(import_path: str) -> Any:
     return getattr(importlib.import_module(module), name)
 
 
-def is_disposable(network: Network) -> bool:
+def is_created(network: Network) -> bool:
     """Return whether each run starts or deploys the network for itself."""
     return driver_keys(network.driver).starts_nodes or network.deploy is not None
 
 
-def may_destroy(network: Network) -> bool:
+def is_disposable(network: Network) -> bool:
     """Return whether a run may erase the network's data, and stop all its nodes."""
-    return network.disposable or is_disposable(network)
+    return network.disposable or is_created(network)

@@ -30,7 +30,7 @@ from runner.campaigns.explore.search_space import (
 from runner.campaigns.model import Reset
 from runner.engine.recovery_wait import LATE_WINDOW_S
 from runner.judge.signals.expressions import required_facts
-from runner.networks.drivers import may_destroy
+from runner.networks.drivers import is_disposable
 from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.document import yaml_parser as text
 from runner.scenario.model import Network, Scenario
@@ -100,7 +100,7 @@ def _default_steps(scenario: Scenario, *, allow_exec: bool) -> list[dict[str, An
     if not why_no_disk_faults(scenario.network):
         files.append("disk_faults.yaml")
     built_in = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
-    if not may_destroy(scenario.network):  # the planner rejects any schedule that stops all nodes
+    if not is_disposable(scenario.network):  # the planner rejects any schedule that stops all nodes
         built_in = [step for step in built_in if "disk wipe" not in hazards([step])]
     return [*built_in, *upgrades(scenario.network), *operation_steps(scenario, allow_exec=allow_exec)]
 

@@ -24,7 +24,7 @@ from runner.networks.base import Meanwhile, NetworkError, Report, describe_nodes
 from runner.networks.capability import Capability
 from runner.networks.container_exits import ExitAudit
 from runner.networks.description import Network
-from runner.networks.drivers import may_destroy
+from runner.networks.drivers import is_disposable
 from runner.networks.existing_base import FoundDriver
 from runner.networks.kubernetes import discovery, doctor_checks, healing, node_container, pre_stop, rbac
 from runner.networks.kubernetes.agent_pods import AgentPods, agent_namespace, image_of, state_of
@@ -225,7 +225,7 @@ class KubernetesDriver(FoundDriver):
                 f"{join_names(unmanaged)}: no controller would replace the pod; remove 'restart: pod'"
             )
         volatile = [name for name, pod in self._pods.items() if pod.keeps_data]
-        if volatile and self.network.place.get("restart") == "pod" and not may_destroy(self.network):
+        if volatile and self.network.place.get("restart") == "pod" and not is_disposable(self.network):
             raise NetworkError(
                 f"{join_names(volatile)}: 'restart: pod' erases the pod's emptyDir volumes: remove it; or, "
                 "if the network may lose its data, add 'disposable: true' to the network file"

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import asdict
 from typing import Any
 
-from runner.networks.drivers import is_disposable
+from runner.networks.drivers import is_created
 from runner.plan.descriptions import format_time
 from runner.scenario.checks.standard_checks import standard_checks
 from runner.scenario.checks.waivers import conditions
@@ -32,7 +32,7 @@ def lines(scenario: Scenario) -> Iterator[str]:
     yield f"recovery deadline: {checks.deadline}" + ("" if is_declared else "; slow blocks lengthen it")
     if any(one.phase == "after" for one in checks.expectations):
         yield RELAPSE
-    if "graceful_stop" in scenario.standard and is_disposable(scenario.network):
+    if "graceful_stop" in scenario.standard and is_created(scenario.network):
         yield FINAL_STOP
     for waiver in checks.waivers:
         scope = ", ".join(

@@ -11,7 +11,7 @@ from faults.conditions.rejections import Rejection
 from faults.conditions.versions import Version
 from faults.fault import Hit
 from faults.traffic_shaping import Shape
-from runner.networks.drivers import is_disposable, unable
+from runner.networks.drivers import is_created, unable
 from runner.plan import times
 from runner.plan.changes import active_units, change_times, model_at, surviving_stake
 from runner.plan.membership import healthy_model, participants_at, stake_changes
@@ -295,7 +295,7 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
     """Report when half of the stake or more is down, unless ``limits.lose_quorum`` is set."""
     if plan.scenario.limits.lose_quorum:
         return
-    if plan.declared_nodes and is_disposable(plan.scenario.network):  # its author could not know the stakes
+    if plan.declared_nodes and is_created(plan.scenario.network):  # its author could not know the stakes
         return
     stake = {node.name: node.stake for node in plan.nodes}
     reported: set[str] = set()

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from faults import voting
 from faults.fault import ChoiceError, Fault, Pool, Undecided
 from faults.model import NodeStatus
-from runner.networks.drivers import may_destroy
+from runner.networks.drivers import is_disposable
 from runner.plan.changes import model_at
 from runner.plan.membership import participants_at, unit_names, waiting_nodes
 from runner.plan.model import Plan, PlanProblem
@@ -31,7 +31,7 @@ def ownership_errors(plan: Plan) -> Iterator[NotDisposable]:
 
     A step whose targets depend on the run is checked again when they are chosen, before it is injected.
     """
-    if may_destroy(plan.scenario.network):
+    if is_disposable(plan.scenario.network):
         return
     stopping = [step for step in plan.scenario.timeline if _stops(step.fault)]
     erasing = {step.name for step in stopping if getattr(step.fault, "wipe", False)}

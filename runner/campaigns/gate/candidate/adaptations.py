@@ -12,7 +12,7 @@ from typing import Literal
 from faults.fields import Targets, as_list
 from runner.campaigns.gate.candidate.draft import SINGLE_NODE, UPGRADE, Draft, NoDataFolder, Unsupported
 from runner.campaigns.gate.candidate.resync import wipe_each_group
-from runner.networks.drivers import driver_keys, is_disposable
+from runner.networks.drivers import driver_keys, is_created
 from runner.scenario.checks.standard_checks import RECOVERY
 from runner.scenario.checks.waivers import conditions
 from runner.scenario.observers.observe import facts_of, queries_of
@@ -64,7 +64,7 @@ def _groups(draft: Draft) -> None:
     """Take each group's first node, which is the likeliest to be the others' boot node."""
     step, fault = draft.step(*_ON_NODES)
     kind, position = next(filter(step.__contains__, _ON_NODES)), draft.steps.index(step)
-    has_stable_names = draft.network.surveyed and is_disposable(draft.network)
+    has_stable_names = draft.network.surveyed and is_created(draft.network)
     draft.steps[position : position + 1] = (
         {
             **step,
@@ -94,7 +94,7 @@ def _local(draft: Draft) -> None:
 
 
 def _disk(draft: Draft) -> None:
-    if not is_disposable(draft.network):
+    if not is_created(draft.network):
         raise Unsupported("the gate does not erase data in an existing network")
     if any("power_loss" in step for step in draft.steps):
         _local(draft)
