@@ -210,6 +210,10 @@ class Fault(Values):
         """Return whether the targets decide how long they take to stop, and so when the step ends."""
         return False
 
+    def may_crash(self) -> bool:
+        """Return whether the fault can end its targets' processes without stopping them itself."""
+        return False
+
     def awaits_halts(self) -> bool:
         """Return whether the fault applies to each target only once that has halted by plan."""
         return False

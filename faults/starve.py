@@ -83,6 +83,10 @@ class Starve(Fault, Targets, kind="starve"):
             model = model.with_limits([node], limits)
         return model
 
+    def may_crash(self) -> bool:
+        """Return whether the targets can be OOM-killed, or meet a full disk."""
+        return self.memory is not None or self.disk == FULL
+
     def host_requirements(self) -> tuple[str, ...]:
         """Return the capability that a host needs to enforce each limit that is set."""
         disk_capability = "disk_full" if self.disk == FULL else "disk_rate"

@@ -21,7 +21,7 @@ _BEGINNINGS: dict[Kind, bytes] = {
     "metrics": rb"# HELP seatrial_",
     "events": rb"\{[^\n]",  # any JSON lines, even cut off, because they are only appended to
 }
-_STRUCTURED = (".yaml", ".yml", ".json", ".toml")
+_PROSE = ("", ".md", ".markdown", ".txt", ".log")  # GitHub's job summary has no extension
 
 
 class ForeignFileError(FileExistsError):
@@ -42,8 +42,11 @@ def require_own(file: Path, *kinds: Kind) -> None:
 
 
 def require_appendable(file: Path) -> None:
-    """Raise ForeignFileError if Markdown at the end of ``file`` would make it unreadable."""
-    if file.suffix.lower() in _STRUCTURED and _has_content(file):
+    """Raise ForeignFileError if Markdown at the end of ``file`` could damage it."""
+    if not _has_content(file):
+        return
+    is_program = not file.suffix and file.stat().st_mode & 0o111
+    if is_program or file.suffix.lower() not in _PROSE:
         raise ForeignFileError(file)
 
 

@@ -12,13 +12,14 @@ from faults.model import NodeStatus
 from runner.networks.drivers import is_disposable
 from runner.plan.changes import model_at
 from runner.plan.membership import participants_at, unit_names, waiting_nodes
-from runner.plan.model import Plan, PlanProblem
+from runner.plan.model import Plan, PlanProblem, Span
 from runner.scenario.model import Step
 
 REMEDY = "add 'disposable: true' to the network file"
-_RESTARTS = frozenset({"restarted", "version"})
-"""The claims of faults that stop a node and start it again at once."""
-_STOPS = _RESTARTS | {"down", "paused"}
+START_UP_S = 5.0
+"""Nodes that one step stops within this time count as stopped together, unless the step waits for each."""
+_ENDS_PROCESS = frozenset({"down", "restarted", "version"})
+_STOPS = _ENDS_PROCESS | {"paused"}
 
 
 @dataclass(frozen=True)
@@ -47,7 +48,7 @@ def ownership_errors(plan: Plan) -> Iterator[NotDisposable]:
         if step.name in erasing:
             text = "erases data of a network that Seatrial did not create: set 'wipe: false'"
         elif step.name in total:
-            text = "stops the whole network, which Seatrial did not create: target fewer nodes"
+            text = "can stop the whole network, which Seatrial did not create: target fewer nodes at once"
         else:
             continue
         yield NotDisposable(
@@ -59,20 +60,29 @@ def ownership_errors(plan: Plan) -> Iterator[NotDisposable]:
 
 def _stops(fault: Fault) -> bool:
     # At a planned halt, the nodes have stopped by themselves.
-    return bool(fault.claims() & _STOPS) and not fault.awaits_halts()
+    return bool(fault.claims() & _STOPS or fault.may_crash()) and not fault.awaits_halts()
 
 
 def _running_at(plan: Plan, at_s: float) -> set[str]:
-    """Return the nodes that are neither down, nor paused, nor being restarted at ``at_s``."""
-    restarted = {
+    """Return the nodes that are not down, paused, starting again or at risk of a crash at ``at_s``."""
+    stopped = {
         node
-        for occurrence in plan.index.within(at_s, at_s)
-        if occurrence.fault.claims() & _RESTARTS
+        for occurrence in plan.index.within(at_s - START_UP_S, at_s)
         for span in occurrence.spans
-        if span.start_s == at_s
+        if span.start_s <= at_s and _is_stopped(plan.steps[occurrence.step], span, at_s)
         for node in unit_names(span.units, occurrence.chosen)
     }
-    return set(model_at(plan, at_s).running()) - restarted
+    return set(model_at(plan, at_s).running()) - stopped
+
+
+def _is_stopped(step: Step, span: Span, at_s: float) -> bool:
+    """Return whether a span that has begun may keep its nodes from running, though the model has them up."""
+    if step.fault.may_crash():
+        return span.end_s is None or at_s < span.end_s
+    if not step.fault.claims() & _ENDS_PROCESS:
+        return False
+    is_on_timer = step.onset or (step.roll and step.roll.every)  # nothing waits for the earlier nodes
+    return at_s - span.start_s < START_UP_S if is_on_timer else at_s == span.start_s
 
 
 def _has_voter(plan: Plan, running: Collection[str], at_s: float) -> bool:

@@ -2,7 +2,7 @@
 
 from runner.campaigns.model import Series
 from runner.campaigns.watch.preconditions import watched_network
-from runner.networks.drivers import is_disposable
+from runner.networks.drivers import is_created
 from runner.scenario import load
 
 TEXT = """\
@@ -16,4 +16,4 @@ def test_format_2_needs_no_expectation_and_its_nodes_get_no_final_stop():
     loaded = load(TEXT)
     assert not loaded.problems
     assert watched_network([Series("a", "a.yaml", shares="docker")], {"a": loaded.scenario}) == "docker"
-    assert not is_disposable(loaded.scenario.network)
+    assert not is_created(loaded.scenario.network)

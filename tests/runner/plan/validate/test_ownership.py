@@ -21,6 +21,10 @@ DESTRUCTIVE = [
     "{for: 1s, kill: nodes}",
     "{for: 1s, pause: nodes}",
     "{restart: {of: nodes, signal: term}}",
+    "{restart: nodes, roll: {every: 1s}}",
+    "{for: 100ms, kill: nodes, roll: {every: 1s}}",
+    "{for: 1s, starve: {of: nodes, memory: 1MiB}}",
+    "{at: 1s, for: 9s, starve: {of: [n1, n2], disk: full}}, {at: 2s, restart: n3}",
     "{for: 9s, kill: nodes, onset: {over: 3s}}",
     "{at: 1s, for: 9s, kill: [n1, n2]}, {at: 2s, restart: n3}",
     "{at: 1s, for: 9s, pause: [n1, n2]}, {at: 2s, for: 1s, kill: n3}",
@@ -34,6 +38,7 @@ HARMLESS = [
     "{restart: nodes, roll: {every: 5s}}",
     "{at: 1s, for: 1s, kill: [n1, n2]}, {at: 9s, for: 1s, kill: n3}",
     "{for: 1s, partition: thirds}",
+    "{for: 1s, starve: {of: nodes, cpu: 10%}}",
     "{for: 1s, kill: {where: height > 3}}",
 ]
 
