@@ -46,6 +46,7 @@ SCENARIO = """
 seatrial: 1
 network:
   driver: attach
+  disposable: true
   nodes: {count: 3, names: n, find: {unit: chain@$index.service}, addresses: [127.0.0.1$index], ports: {p2p: 7000}}
 timeline: [{at: 1s, FAULT, name: crash}]
 expect: [{after: crash, within: 12s, that: up}]
