@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+import re
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import chain
 from typing import Any
 
@@ -12,6 +13,7 @@ from runner.records.journal import JournalError, Reader, Writer
 from runner.records.run_directory import DirectoryError, RunDirectory, require_space
 
 CHECK_INTERVAL_S = 1.0
+_NO_SPACE = re.compile("no space left on device|ENOSPC", re.IGNORECASE)
 _OWN_EVENTS = frozenset({"run", "problem", "heal", "healed", "end", "kept"})
 
 
@@ -21,8 +23,15 @@ class JournalRecorder:
     Local nodes keep their data there, so what they do from then on says nothing about the release.
     """
 
-    def __init__(self, directory: RunDirectory, while_reading: Callable[[], None] = lambda: None) -> None:
-        self._directory, self._while_reading = directory, while_reading
+    def __init__(
+        self,
+        directory: RunDirectory,
+        while_reading: Callable[[], None] = lambda: None,
+        *,
+        tenants: Collection[str] = (),
+    ) -> None:
+        """``tenants`` are the nodes whose data is on the directory's disk, and meets no storage fault."""
+        self._directory, self._while_reading, self._tenants = directory, while_reading, tenants
         self._journal = Writer(directory.journal)
         self._file = os.open(directory.journal, os.O_RDONLY | os.O_CLOEXEC)
         """Keeps the journal readable if it is unlinked."""
@@ -39,6 +48,12 @@ class JournalRecorder:
             require_space(self._directory.path)
         except DirectoryError as error:
             self.lost = self.lost or str(error)
+        # A failed preallocation takes no space, so only the node can tell that the disk is too small.
+        last_words = event.get("text") or event.get("last_words") or ""
+        if not self.lost and _NO_SPACE.search(last_words) and event.get("node") in self._tenants:
+            self.lost = (
+                f"{self._directory.path}: the output disk is too full for {event['node']}; free some space"
+            )
         if self.lost or not self._append(event):
             self._write_after_failure(event)
 

@@ -149,8 +149,10 @@ class LiveRun:
         self._names = tuple(node.name for node in plan.nodes)
         self._events: Events = queue.SimpleQueue()
         self.clock = clock or RunClock()
-        self.record = JournalRecorder(directory, self._keep_lease)  # judging can outlast the lease
         network = _network_for(plan, externally_controlled=led)
+        tenants = {*self._names} - {*network.disks, *network.intercepted} if network.driver == "local" else ()
+        # Judging can outlast the lease.
+        self.record = JournalRecorder(directory, self._keep_lease, tenants=tenants)
         self.driver = driver_of(network, folder=self._scenario.folder)
         self.deployment = self.driver if isinstance(self.driver, DeployedDriver) else None
         self.watch = LiveJudge(self._scenario, derives=True)

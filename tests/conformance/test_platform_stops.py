@@ -38,6 +38,7 @@ def call(*argv, **options):
 
 
 def run(folder, network, *, prefix=(), **rules):
+    network = {**network, "disposable": True}
     (folder / "trial.yaml").write_text(json.dumps({"seatrial": 1, "network": network, **RULES, **rules}))
     argv = [*prefix, *COMMAND, "run", folder / "trial.yaml", "--json", "--out", folder / "runs"]
     env = {**os.environ, "SEATRIAL_STATE": str(folder / "state")}

@@ -20,6 +20,7 @@ seatrial: 1
 name: kept
 network:
   driver: docker
+  disposable: true
   nodes: [{{group: all, find: {{name: {name}-*}}}}]
 timeline: [{{at: 0s, for: 10m, kill: {name}-1, name: off}}]
 limits: {{lose_quorum: true}}

@@ -30,7 +30,11 @@ def test_run_does_not_hold_if_a_restarted_container_crashes_once_while_starting(
     name = f"once-{secrets.token_hex(4)}"
     scenario = {
         "seatrial": 1,
-        "network": {"driver": "attach", "nodes": {"count": 1, "find": {"container": name}}},
+        "network": {
+            "driver": "attach",
+            "disposable": True,
+            "nodes": {"count": 1, "find": {"container": name}},
+        },
         "timeline": [{"at": "2s", "restart": "n1"}],
         "expect": [{"always": "no_crash"}, {"after": "faults", "within": "10s", "that": "up"}],
         "limits": {"hit": "100%", "lose_quorum": True},

@@ -86,7 +86,7 @@ def test_an_interrupted_run_does_not_leave_an_existing_node_stopping(trial, tmp_
         ]
         scenario = {
             "seatrial": 1,
-            "network": {"driver": "attach", "nodes": nodes},
+            "network": {"driver": "attach", "disposable": True, "nodes": nodes},
             **RULES,
             "timeline": timeline,
         }

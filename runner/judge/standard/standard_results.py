@@ -96,8 +96,11 @@ def with_damage(
     standard_failures = {cause.condition for one in results if one.standard for cause in one.causes}
     unviolated = DAMAGE.keys() - {*violated, *standard_failures}
     waivers = [one for one in checks.waivers if one.check in unviolated and not one.line]
-    # A waiver of some steps has not covered the lost writes that its check reports.
-    refused = {DAMAGE[check].kind for check in standard_failures & DAMAGE.keys()}
+    # A waiver of some steps has not covered the lost writes that its check reports, or cannot date.
+    undecided = {
+        check for one in results if one.standard and one.verdict == "unknown" for check in one.conditions
+    }
+    refused = {DAMAGE[check].kind for check in (standard_failures | undecided) & DAMAGE.keys()}
     incidents = [one for one in incidents if not (one.waived and one.kind in refused)]
     known = {damage_of(cause) for one in results for cause in one.causes} | {
         incident.kind for incident in incidents

@@ -37,3 +37,13 @@ def test_journal_takes_no_evidence_after_the_disk_was_full(tmp_path, monkeypatch
     _, *exits, end = Reader(directory.journal)
     assert [one["node"] for one in exits] == ["n1"]
     assert (end["why"], end["cause"]) == ("error", "")
+
+
+@pytest.mark.parametrize(("node", "counts"), [("n1", False), ("starved", True)])
+def test_exit_for_want_of_space_counts_only_if_a_fault_took_the_space(tmp_path, node, counts):
+    record = JournalRecorder(RunDirectory.create(tmp_path, "halves"), tenants={"n1"})
+    record.write({"t": 0.0, "event": "run", "schema": 0})
+    record.write({"t": 1.0, "event": "exited", "node": node, "last_words": "wal: no space left on device"})
+    assert [one["event"] for one in record] == ["run", "exited"][: 1 + counts]
+    assert bool(record.directory_problem()) != counts
+    record.close()
