@@ -6,7 +6,9 @@ advance which files the node has open for writing, and whether it has ever writt
 
 from __future__ import annotations
 
+import contextlib
 import os
+import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from faults.agent.data_folder import wipe, write_files
@@ -18,6 +20,7 @@ from faults.agent.processes.members import Member
 _MAX_LISTED_FILES = 3
 """The maximum number of files outside the data directory that a message lists."""
 _VIRTUAL_FILE_SYSTEMS = ("/dev/", "/proc/", "/sys/")
+_LOG = re.compile(r"(?i)/logs?/|log[^/]*$|\.(out|err|txt)$")
 
 
 class DiskWiper:
@@ -120,35 +123,31 @@ def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
 def _written_outside(pids: Sequence[int], data_folder: str | None, log: str | None) -> tuple[str, ...]:
     """Return the files outside the data directory that these processes have open for writing.
 
-    Files opened with O_APPEND are assumed to be logs and are ignored.
+    A file that is only appended to is a log if its name says so, or if the node writes to its data folder.
     """
     data_prefix = os.path.realpath(data_folder) + os.sep if data_folder else None
-    paths = set()
-    for pid in pids:
-        try:
-            for fd in os.listdir(f"/proc/{pid}/fd"):
+    files = {(path, appends) for pid in pids for path, appends in _open_for_writing(pid) if path != log}
+    outside = {one for one in files if data_prefix is None or not one[0].startswith(data_prefix)}
+    writes_inside = outside != files
+    data = (path for path, appends in outside if not (appends and (writes_inside or _LOG.search(path))))
+    return tuple(sorted(set(data)))
+
+
+def _open_for_writing(pid: int) -> Iterator[tuple[str, bool]]:
+    """Yield each regular file that a process has open for writing, and whether it only appends to it."""
+    with contextlib.suppress(OSError):  # the process has exited, or access is denied
+        for fd in os.listdir(f"/proc/{pid}/fd"):
+            with contextlib.suppress(FileNotFoundError):  # it has just been closed
                 path = os.readlink(f"/proc/{pid}/fd/{fd}")
-                may_be_data = (
-                    path.startswith("/") and path != log and not path.startswith(_VIRTUAL_FILE_SYSTEMS)
-                )
-                if path in paths or not may_be_data:
-                    continue
-                outside = data_prefix is None or not path.startswith(data_prefix)
-                if outside and os.path.isfile(path) and _is_open_for_overwrite(pid, fd):
-                    paths.add(path)
-        except OSError:
-            continue  # the process has exited, or access is denied
-    return tuple(sorted(paths))
-
-
-def _is_open_for_overwrite(pid: int, fd: str) -> bool:
-    """Return whether a process's file descriptor is open for writing, without O_APPEND."""
-    with open(f"/proc/{pid}/fdinfo/{fd}", encoding="ascii") as file:
-        flags_line = next(line for line in file if line.startswith("flags:"))
-    flags = int(flags_line.split()[1], 8)  # the flags of open(2), in octal
-    is_writable = bool(flags & (os.O_WRONLY | os.O_RDWR))
-    only_appends = bool(flags & os.O_APPEND)
-    return is_writable and not only_appends
+                if (
+                    path.startswith("/")
+                    and not path.startswith(_VIRTUAL_FILE_SYSTEMS)
+                    and os.path.isfile(path)
+                ):
+                    with open(f"/proc/{pid}/fdinfo/{fd}", encoding="ascii") as file:
+                        flags = int(file.read().partition("flags:")[2].split()[0], 8)  # those of open(2)
+                    if flags & (os.O_WRONLY | os.O_RDWR):
+                        yield path, bool(flags & os.O_APPEND)
 
 
 def _list_files(data_folder: str | None) -> Iterator[File]:

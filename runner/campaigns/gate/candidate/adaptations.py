@@ -15,6 +15,7 @@ from runner.campaigns.gate.candidate.resync import wipe_each_group
 from runner.networks.drivers import driver_keys, is_created
 from runner.scenario.checks.standard_checks import RECOVERY
 from runner.scenario.checks.waivers import conditions
+from runner.scenario.model import Group
 from runner.scenario.observers.observe import facts_of, queries_of
 from runner.scenario.standard.conditions import declared_blocks
 from runner.scenario.standard.voting_power import POWER, power_facts
@@ -99,13 +100,20 @@ def _disk(draft: Draft) -> None:
     if any("power_loss" in step for step in draft.steps):
         _local(draft)
     is_known = draft.network.replaces_nodes or all(group.use or group.data for group in draft.groups)
-    names_data = re.search(r"\$\{?data\b", str(draft.raw_network))
-    if not (is_known or (names_data and driver_keys(draft.network.driver).starts_nodes)):
-        raise NoDataFolder("no node is given a data folder, such as $data")
+    starts_nodes = driver_keys(draft.network.driver).starts_nodes
+    lacking = [one.name for one in draft.groups if not (starts_nodes and _is_given_data(one, draft))]
+    if lacking and not is_known:
+        who = "no node is" if len(lacking) == len(draft.groups) else f"the group '{lacking[0]}' is not"
+        raise NoDataFolder(f"{who} given a data folder, such as $data")
     if "fsync" in draft.steps[0] and all(group.use == "devnet" for group in draft.groups):
         raise Unsupported("the built-in network never calls fsync")
     if any("power_loss" in step for step in draft.steps):
         _prepare_power_loss(draft)
+
+
+def _is_given_data(group: Group, draft: Draft) -> bool:
+    """Return whether a group is told its data folder, or set-up prepares that folder, which is its home."""
+    return bool(group.use or re.search(r"\$\{?data\b", str((group, draft.raw_network.get("setup")))))
 
 
 def _prepare_power_loss(draft: Draft) -> None:

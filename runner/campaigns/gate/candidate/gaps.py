@@ -35,7 +35,7 @@ def known_gaps(
         yield _NO_QUORUM
     if without_data := unmet.get("no_data"):
         is_local = driver_keys(network.driver).starts_nodes
-        remedy = "pass $data to the nodes as their data folder" if is_local else "set 'data' in each group"
+        remedy = "pass $data to every group" if is_local else "set 'data' in each group"
         yield Gap(
             "no_data",
             f"{', '.join(without_data)} cannot run, because the nodes' data folder is unknown; "

@@ -133,3 +133,9 @@ def test_existing_processes_need_a_start_command(tmp_path, start, expected):
     loaded = read(tmp_path, file, nodes=nodes, **keys)
     assert causes(loaded) == expected
     assert [[*gap.add["skip"]] for gap in loaded.gate.gaps] == [["crash-all"]] * len(expected)
+
+
+def test_every_group_needs_the_data_folder(tmp_path):
+    nodes = [{"group": "a", "run": ["node", "$data"]}, {"group": "b", "count": 3, "run": ["node"]}]
+    file = only(tmp_path, "power-loss")
+    assert causes(read(tmp_path, file, nodes=nodes, quorum="1/2", observe=observe("height"))) == ["no_data"]
