@@ -14,6 +14,7 @@ _ESCAPE = re.compile(
     r"|(?P<entity>&(?:#[0-9]{1,7}|#[xX][0-9a-fA-F]{1,6}|amp|lt|gt|quot|apos);)"
     r"|(?P<wide>[^\x00-\x7f])|(?P<blank>[\s+]{2,}|[^\S ]|\+)"
 )
+_HEX_KEY = re.compile(r"(?:0x)?((?:[0-9a-fA-F]{2}){16,})")
 
 
 def decoded(text: str) -> tuple[str, Sequence[int]]:
@@ -66,7 +67,12 @@ def _decode_escape(match: re.Match[str]) -> str:
 
 def binary_forms(secret: str) -> Iterator[str]:
     """Yield ``secret`` in hex and base64, for each alignment it can have in a longer encoded text."""
-    data = secret.encode(errors="surrogatepass")
+    yield from _encoded(secret.encode(errors="surrogatepass"))
+    if key := _HEX_KEY.fullmatch(secret):  # a node prints the key's bytes in its own way
+        yield from _encoded(bytes.fromhex(key[1]))
+
+
+def _encoded(data: bytes) -> Iterator[str]:
     yield data.hex()
     yield data.hex().upper()
     for shift in range(3):

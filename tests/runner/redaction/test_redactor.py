@@ -76,3 +76,10 @@ def test_long_run_of_backslashes_is_processed_quickly():
     since = time.monotonic()
     Redactor(['\\"x', "\\\\ y", '"z', "'"]).text("\\" * 16_000)
     assert time.monotonic() - since < 2
+
+
+def test_hex_key_is_redacted_in_the_encodings_of_its_bytes():
+    key = bytes(range(101, 133))
+    redactor = Redactor(f"0x{key.hex()}")
+    for form in (key.hex().upper(), base64.b64encode(key).decode()):
+        assert redactor.log(f"key {form} loaded") == "key *** loaded"
