@@ -30,7 +30,7 @@ from runner.reports.digest.run import stored_failures
 from runner.reports.digest.text import LOG_WIDTH, item_lines
 from runner.reports.formatting import clean, count
 from runner.reports.html import FILE
-from runner.scenario.document.secrets import conceal_params
+from runner.scenario.document.secrets import conceal_flags
 from runner.scenario.model import Scenario
 
 SIMULATIONS = 80
@@ -152,10 +152,11 @@ def explore(
         return session.finish(SearchResult(search, "; ".join(lines)))
     except SearchError as error:
         raise error_of(error.exit_code, [_with_trials(str(error), search)], None) from None
-    given = (arguments.assignments("params", params), arguments.assignments("overrides", overrides))
-    param, sets = (conceal_params(dict(pair.partition("=")[::2] for pair in pairs)) for pairs in given)
+    flags = conceal_flags(
+        arguments.assignments("params", params), arguments.assignments("overrides", overrides)
+    )
     again = command(
-        "explore", scenario, network=session.network, param=param, set=sets, faults=faults, budget=budget,
+        "explore", scenario, network=session.network, **flags, faults=faults, budget=budget,
         steps=steps, per_network=per_network, keep_going=keep_going, reset=reset, jobs=options.get("jobs"),
         allow_exec=session.allow_exec, out=search.folder,
     )  # fmt: skip

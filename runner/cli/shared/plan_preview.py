@@ -41,14 +41,13 @@ def format_plan(
 ) -> str:
     """Format a plan, with the command that runs it if the seed was random. The rest are the given flags."""
     from runner.plan.render import formats
-    from runner.scenario.document.secrets import conceal_params
+    from runner.scenario.document.secrets import conceal_flags
 
     width, _ = console.size()
     text = formats.text(planned, width=width)
     if seed is not None or planned.scenario.seed is not None:
         return text
-    given = (conceal_params(dict(pair.partition("=")[::2] for pair in pairs)) for pairs in (params, sets))
-    flags = dict(zip(("param", "set"), given, strict=True))
+    flags = conceal_flags(params, sets)
     scenario = planned.scenario
     run = command(
         "run", scenario.file, network=network, **flags, allow_exec=bool(scenario.programs), seed=planned.seed

@@ -9,7 +9,7 @@ import hashlib
 import json
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote
@@ -163,6 +163,12 @@ def conceal_sets(sets: Mapping[str, str]) -> dict[str, str]:
             concealed[path] = json.dumps(data, ensure_ascii=False)
             VALUES.update(concealer.found)
     return concealed
+
+
+def conceal_flags(params: Iterable[str], sets: Iterable[str]) -> dict[str, dict[str, str]]:
+    """Return the ``NAME=VALUE`` arguments of ``--param`` and ``--set`` as options of an advised command."""
+    by_name, by_path = (dict(pair.partition("=")[::2] for pair in pairs) for pairs in (params, sets))
+    return {"param": conceal_params(by_name), "set": conceal_params(conceal_sets(by_path))}
 
 
 def file_hash(content: bytes) -> str:

@@ -54,3 +54,14 @@ def test_plan_is_reproducible_and_supports_text_svg_and_json(call, folder):
     again = call("plan", "good.yaml", "--seed", 3).stdout
     assert again == done.stdout
     assert json.loads(call("plan", "good.yaml", "--seed", 3, "--json").stdout)["seed"] == 3
+
+
+def test_advised_command_has_no_secret_from_a_mapping_in_set(call, folder):
+    (folder / "own.yaml").write_text(
+        "seatrial: 2\nnetwork: {driver: local, nodes: {count: 1, run: [sleep, 9]}}\n"
+        "timeline: [{for: 1s, pause: n1}]\n"
+    )
+    done = call("plan", "own.yaml", "--set", "network.nodes.env={DB_PASSWORD: q7Xz2wLm9Pk4Rt}")
+    assert done.exit_code == 0
+    assert "q7Xz2wLm9Pk4Rt" not in done.output
+    assert "SEATRIAL_SECRET_NODES_ENV_DB_PASSWORD" in done.stdout
