@@ -28,7 +28,7 @@ class GateCommands:
         return command("gate", self.folder, param=secrets, **self.options)
 
     def start_again(self) -> str:
-        """Return the command that starts the same gate anew, beside this one."""
+        """Return the command that starts the same gate again, beside this one."""
         gate, files = self.gate, [self.gate.file]
         with suppress(ExampleError):
             if gate.network and Path(gate.file) == standard_gate():

@@ -127,7 +127,7 @@ class ProgramWatch:
         """Return whether the last version of every group is its initial one again; None while unknown."""
         compared = dict(self._inventory.is_same)
         results = [*self._same_images.values(), *compared.values()]
-        # The built-in network is told its version, and reports it.
+        # The built-in network receives its version's name, and reports it.
         if not all(results) or any(group.use for group in self._candidates):
             return False
         for group in (group for group in self._candidates if group.name not in self._same_images):

@@ -112,7 +112,7 @@ def _disk(draft: Draft) -> None:
 
 
 def _is_given_data(group: Group, draft: Draft) -> bool:
-    """Return whether a group is told its data folder, or set-up prepares that folder, which is its home."""
+    """Return whether a group receives ``$data``, or set-up prepares that folder, which is its home."""
     return bool(group.use or re.search(r"\$\{?data\b", str((group, draft.raw_network.get("setup")))))
 
 
