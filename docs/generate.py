@@ -23,19 +23,30 @@ EXTENSION_POINTS = {
     "seatrial:NetworkCheck": "facts check",
     "faults.fault:Fault": "effect claims choose units side_names harmed conflict event moments",
     "runner.observers.observer:Observer": "name port path read facts about points request read_at",
-    "runner.observers.observer:Reading": "facts points wall_s since why",
-    "runner.networks.drivers:DriverEntry": "made_by keys",
-    "runner.networks.config:DriverKeys": "needed instead groups starts_nodes here where stays_down unable",
+    "runner.observers.observer:Reading": "facts points wall_s since problem",
+    "runner.networks.drivers:DriverEntry": "driver_class keys",
+    "runner.networks.config:DriverKeys": "required_keys alternative_keys groups starts_nodes is_local "
+    "where stays_down unsupported_conditions",
     "runner.networks.base:Driver": "lease_s network nodes link open start set_up_again close log_of "
     "agent_pid genesis_at",
     "runner.exporters.exporter:Exporter": "send close",
 }
 """The classes for plug-ins, and their members that later releases must keep."""
+STANDARD_CHECK_TOPICS = {
+    "The deadline and the failover limit": "scenario.standard.deadline",
+    "The steady state": "judge.standard.derivation",
+    "Shared recoveries": "judge.standard.shared_recoveries",
+    "Faults during a recovery": "judge.excuses.other_faults",
+    "The final stop": "judge.standard.unstopped_versions",
+    "Waivers for some steps": "predicates.standard.step_waivers",
+    "Causes of not checked": "judge.standard.omissions",
+}
+"""The rules that several checks share, and the module of ``runner`` whose docstring has each."""
 SCHEMA_MODULES = {
     "journal": "records.journal",
     "verdict": "records.verdict",
     "gate": "campaigns.gate.folder",
-    "sweep": "campaigns.sweep",
+    "sweep": "campaigns.sweeps.sweep",
     "manifest": "campaigns.attestation.manifest",
 }
 
@@ -114,15 +125,46 @@ def standard_checks() -> str:
     """Replace the two tables of checks in their hand-written page."""
     from runner.records.checks import STANDARD
 
-    rows = STANDARD.values()
-    recovery = ([f"`{r.name}`", r.about, r.needs] for r in rows if r.when == "recovery")
-    always = ([f"`{r.name}`", f"`{r.result}`", r.about, r.needs] for r in rows if r.when == "always")
     tables = [
-        table(["check", "condition", "needs"], recovery),
-        table(["check", "result", "condition", "needs"], always),
+        table(
+            ["check", "condition", "needs"],
+            ([f"`{r.name}`", r.about, r.needs] for r in STANDARD.values() if r.when == when),
+        )
+        for when in ("recovery", "always")
     ]
     page = (HERE / "standard-checks.md").read_text()
     return re.sub(r"(?m)^\| check \|.*(\n\|.*)+", lambda _: tables.pop(0), page)
+
+
+def _details(definition: object) -> str:
+    """Return a docstring as Markdown, without its first paragraph, which addresses contributors."""
+    text = (inspect.getdoc(definition) or "").partition("\n\n")[2].replace("``", "`")
+    return re.sub(r"(?<=\S)\n *(?=\S)(?!- )", " ", text)
+
+
+def standard_check_details() -> str:
+    """Build the page with the exact rules of each standard check, and those that the checks share."""
+    from runner.networks.protocol import Protocol
+    from runner.records.checks import STANDARD
+    from runner.scenario.reference.docstrings import field_descriptions
+
+    about = "The exact rules of the [standard checks](../standard-checks.md), and their corner cases."
+    parts = ["# Rules of the standard checks", NOTE, about]
+    for row in STANDARD.values():
+        result = row.result or "full recovery"
+        summary = f"{row.about}\n\nNeeds {row.needs}. Its result in a verdict is `{result}`."
+        parts += [f"## {row.name}", summary.replace("](", "](../")]
+        if row.module:
+            parts.append(_details(getattr(import_module(f"runner.scenario.standard.{row.module}"), row.name)))
+    for title, module in STANDARD_CHECK_TOPICS.items():
+        parts += [f"## {title}", _details(import_module(f"runner.{module}"))]
+    keys = ([f"`{key}`", text.replace("``", "`")] for key, text in field_descriptions(Protocol).items())
+    parts += [
+        "## Presets",
+        "The `protocol` section of an `observe` preset sets the defaults of every network that uses it:",
+        table(["key", "meaning"], keys),
+    ]
+    return "\n\n".join(filter(None, parts)) + "\n"
 
 
 def gates() -> str:
@@ -241,7 +283,7 @@ def _records(record: Any, path: str) -> Iterator[tuple[str, Any]]:
         yield from _records(argument, path + suffix)
 
 
-def _keys(title: str, record: Any, renamed: Mapping[str, str]) -> str:
+def _keys(title: str, record: Any) -> str:
     """Format a record type as a section. Keys that need no description are listed below the table."""
     from runner.scenario.reference.docstrings import attribute_docstrings, docstring
 
@@ -251,8 +293,8 @@ def _keys(title: str, record: Any, renamed: Mapping[str, str]) -> str:
         if get_origin(hint) is Literal and isinstance(get_args(hint)[0], str):
             values = ", ".join(f"`{value}`" for value in get_args(hint) if value)
             meanings[key] = f"{meanings.get(key, '')} Values: {values}.".strip()
-    rows = [[f"`{renamed.get(key, key)}`", meanings[key]] for key in hints if key in meanings]
-    others = ", ".join(f"`{renamed.get(key, key)}`" for key in hints if key not in meanings)
+    rows = [[f"`{key}`", meanings[key]] for key in hints if key in meanings]
+    others = ", ".join(f"`{key}`" for key in hints if key not in meanings)
     parts = [
         f"## {title}",
         docstring(record),
@@ -264,18 +306,16 @@ def _keys(title: str, record: Any, renamed: Mapping[str, str]) -> str:
 
 def verdict() -> str:
     """Build the page of the keys of ``verdict.json`` from its record types."""
-    from runner.records.verdict import WORKLOAD_KEYS, Verdict
+    from runner.records.verdict import Verdict
 
     about = (
         "`verdict.json` has the [result of a run](../verdicts.md). Keys that end in `_s` are in seconds, and "
         "timestamps count from the steady state."
     )
     paths: dict[Any, list[str]] = {}
-    renamed = {older: key for key, older in WORKLOAD_KEYS.items()}
     for path, record in _records(Verdict, ""):
-        path = re.sub(r"\w+", lambda word: renamed.get(word[0], word[0]), path)
         paths.setdefault(record, []).append(f"`{path}`" if path else "Top level")
-    sections = (_keys(", ".join(titles), record, renamed) for record, titles in paths.items())
+    sections = (_keys(", ".join(titles), record) for record, titles in paths.items())
     return "\n\n".join(["# verdict.json", NOTE, about, *sections]) + "\n"
 
 
@@ -369,6 +409,7 @@ PAGES: dict[str, Callable[[], str]] = {
         "regions",
     ),
     "standard-checks.md": standard_checks,
+    "reference/standard-checks.md": standard_check_details,
     "reference/gates.md": gates,
     "reference/observers.md": observers,
     "reference/workloads.md": workloads,

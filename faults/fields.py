@@ -587,7 +587,9 @@ class Targets(Values):
     participant: ParticipantsField | None = None
     """Keeps only the clients of these participants: ``2`` or ``[1, 2]``."""
     where: BoundField | None = None
-    """Keeps only nodes whose fact satisfies this comparison at the time of selection."""
+    """Keeps only nodes whose fact satisfies this comparison at the time of selection. If none matches while a
+    response is outstanding, the step waits up to 10 s, or with ``when`` until its ``within`` ends.
+    """
     but: NamesField | None = None
     """Excludes these nodes. It accepts the same names as ``of``."""
     pick: PickField | None = None
@@ -602,7 +604,8 @@ class Targets(Values):
     With ``degree`` or ``betweenness``, ``pick`` takes the most central nodes of the live peer graph.
     ``cut_vertex`` keeps only nodes whose loss splits that graph. ``degree in mesh`` names another graph. The
     graph is undirected and has no helpers. The other filters only narrow the candidates, and the seed breaks
-    ties. With ``repeat: {redraw: true}``, each occurrence reads the graph again.
+    ties. With ``repeat: {redraw: true}``, each occurrence reads the graph again. The step waits up to 10 s
+    for the graph, and the trial cannot pass if too few nodes match. ``replay`` reuses the recorded targets.
     """
 
 

@@ -10,8 +10,9 @@ from faults.conditions.ports import Port, PortCut
 from faults.cut import PortsField
 from faults.fault import ChoiceError, Chosen, Hit, Pool, Unit
 from faults.fields import Targets
-from faults.link_selection import Links, LinkSetFault, check_sets
+from faults.link_selection import LinkSetFault, check_sets
 from faults.model import LinkCondition, NetworkModel
+from faults.participants import Links
 from faults.select import describe, select
 from faults.traffic_shaping import Shape, check_shape
 

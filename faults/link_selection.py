@@ -12,8 +12,7 @@ from pydantic import Field
 
 from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, Unit
 from faults.fields import SetField
-from faults.participants import Links as Links
-from faults.participants import Participants
+from faults.participants import Links, Participants
 from faults.select import describe, select
 
 _MAX_DRAWS = 40

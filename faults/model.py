@@ -19,7 +19,7 @@ from faults.conditions.condition import OnLinks, OnNodes, kinds, link_condition_
 from faults.conditions.cuts import LinkCut
 from faults.conditions.dns import DnsFailure
 from faults.conditions.limits import ResourceLimits
-from faults.conditions.links import SHAPES, LinkCondition
+from faults.conditions.links import LinkCondition
 from faults.conditions.rejections import Rejection
 from faults.conditions.status import NodeStatus, Status
 from faults.conditions.versions import Version
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     import networkx as nx
 
 __all__ = [
-    "SHAPES",
     "ClockCondition",
     "LinkCondition",
     "LinkRule",
@@ -169,10 +168,6 @@ class NetworkModel:
     def link(self, source: str, target: str) -> LinkCondition:
         """Return the traffic shaping from ``source`` to ``target``, ignoring cuts."""
         return self.on_link(source, target, LinkCondition) or LinkCondition()
-
-    def shaped_blocks(self) -> tuple[Blocks, dict[Pair, LinkCondition]]:
-        """Return the node groups and the traffic shaping between each pair of groups, ignoring cuts."""
-        return self.on_links(LinkCondition)
 
     def felt_blocks(self) -> tuple[Blocks, dict[Pair, tuple[OnLinks, ...]]]:
         """Return the node groups and all link conditions between them. A cut hides other conditions.

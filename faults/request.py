@@ -75,7 +75,9 @@ class Request(Fault, Targets, kind="request", momentary=True):
     """Number of messages after which a gRPC stream is cancelled. Default: read until the stream ends."""
     operation: str | None = None
     """Name of a request in ``network.operations``. The step's own fields replace those declared there. An
-    operation without ``stake`` is repeated at the nodes where it fails, until ``timeout``.
+    operation without ``stake`` is repeated at the nodes where it fails, until ``timeout``. ``any removal``
+    is the first operation that removes a validator and has an ``undo``. Its default target is one validator,
+    from a group with ``versions`` if one of those votes.
     """
     stake: Annotated[float, Field(ge=0, allow_inf_nan=False)] | None = None
     """Voting weight of each target's participant once the request has succeeded. The request must not

@@ -83,7 +83,7 @@ def check_shape(shape: Shape) -> None:
         raise ValueError(f"give at least one of {', '.join(SHAPE_KEYS)}")
     if shape.jitter is not None:
         if shape.delay is None:
-            raise problem("jitter", "'jitter' varies a delay: give 'delay' as well")
+            raise problem("jitter", "'jitter' varies a delay: give 'delay' as well", needs=("delay",))
         if shape.jitter.seconds() > shape.delay.seconds():
             raise problem(
                 "jitter",
@@ -92,4 +92,6 @@ def check_shape(shape: Shape) -> None:
                 delay=str(shape.delay),
             )
     if shape.reorder is not None and shape.reorder.value and not shape.condition().at_worst().delay_s:
-        raise problem("reorder", "'reorder' lets some packets skip the delay: give 'delay' as well")
+        raise problem(
+            "reorder", "'reorder' lets some packets skip the delay: give 'delay' as well", needs=("delay",)
+        )

@@ -11,6 +11,8 @@ from faults.fault import Fault, Hit
 from faults.fields import NAME, Targets
 from faults.model import NetworkModel
 
+LAST_VERSION = "last version"
+
 
 class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     """Stops the targets gracefully and starts another version of their program, keeping their data.
@@ -25,8 +27,11 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     ``{when: {log: 'NEEDED at height: 24'}, within: 2m, upgrade: {to: v2, upon: halt}}``.
     """
 
-    to: Annotated[str, Field(pattern=f"^{NAME}$")]
-    """Name of the version to run, from the group's ``versions``."""
+    to: Annotated[str, Field(pattern=f"^(?:{NAME}|{LAST_VERSION})$")]
+    """Name of the version to run, from the group's ``versions``. With ``last version``, each group that has
+    ``versions`` gets its last one, in a step for each name; ``of`` may then name only nodes and groups. If
+    the network has a planned ``halt``, that replaces the step's start time and ``roll``.
+    """
     upon: Literal["halt", "exit"] | None = None
     """Checks the step's ``when`` on each target separately. With ``halt``, a target is upgraded as soon as it
     meets ``when``, whether it still runs or has exited. With ``exit``, it must then also exit by itself.

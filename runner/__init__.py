@@ -2,11 +2,6 @@
 
 from __future__ import annotations
 
-try:  # noqa: SIM105 - importing contextlib would delay every command
-    import faults  # noqa: F401 - installs the aliases of old module paths
-except ModuleNotFoundError:  # the devnet's container image has only ``runner.devnet``
-    pass
-
 TYPE_CHECKING = False
 if TYPE_CHECKING:  # importing typing would delay ``seatrial inject``
     from typing import Any

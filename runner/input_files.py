@@ -1,8 +1,7 @@
-"""Reads the files that users name, with a size limit and in the encodings that editors and shells save."""
+"""Reads the files that users name, with a size limit."""
 
 from __future__ import annotations
 
-import codecs
 import errno
 import json
 from pathlib import Path
@@ -10,6 +9,7 @@ from typing import IO, Any
 
 from runner.limits import MAX_CREDENTIAL_BYTES, MAX_DATA_BYTES
 
+NOT_UTF8 = "it is not UTF-8 text: save it as UTF-8 (Windows PowerShell writes UTF-16 by default)"
 _CHUNK = 1 << 20
 
 
@@ -33,23 +33,16 @@ def read_bytes(path: Path, limit: int = MAX_DATA_BYTES) -> bytes:
 
 
 def decode(data: bytes) -> str:
-    """Decode UTF-8, or UTF-16 with a byte order mark as PowerShell writes it. Raises UnicodeDecodeError."""
-    return data.decode(
-        "utf-16" if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)) else "utf-8-sig"
-    )
+    """Decode UTF-8, with or without a byte order mark. Raises OSError."""
+    try:
+        return data.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise OSError(errno.EILSEQ, NOT_UTF8) from None
 
 
 def read_text(path: Path, limit: int = MAX_DATA_BYTES) -> str:
-    """Read a text file and normalise its line endings. Raises OSError, also for binary data."""
-    return to_text(read_bytes(path, limit))
-
-
-def to_text(data: bytes) -> str:
-    """Decode a file's contents and normalise their line endings. Raises OSError for binary data."""
-    try:
-        return decode(data).replace("\r\n", "\n").replace("\r", "\n")
-    except UnicodeDecodeError:
-        raise OSError(errno.EILSEQ, "it is not UTF-8 text") from None
+    """Read a UTF-8 file and normalise its line endings. Raises OSError."""
+    return decode(read_bytes(path, limit)).replace("\r\n", "\n").replace("\r", "\n")
 
 
 def read_credential(path: Path) -> str:

@@ -1,4 +1,4 @@
-"""Input limits that several packages share. docs/input-limits.md lists these and all others."""
+"""Input limits that several packages share. docs/reference/input-limits.md lists all limits."""
 
 MAX_TRIALS = 10_000
 """Trials that one command may plan."""

@@ -87,7 +87,7 @@ def _is_scenario(file: Path) -> bool:
     """Recognize scenarios, even invalid ones, but not gates or the copies in stored runs."""
     use_own_packages()
     from runner.scenario.document.file_kinds import top_level_keys
-    from runner.scenario.validation import RESOLVED
+    from runner.scenario.resolved_keys import RESOLVED
 
     keys = top_level_keys(file)
     if not keys:

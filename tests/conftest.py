@@ -20,6 +20,7 @@ settings.register_profile("any machine", deadline=None)  # how long an example t
 settings.load_profile("any machine")
 gc.set_threshold(50_000)  # with the default, the collector takes a seventh of the tests' CPU time
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # each of thousands of subprocesses would compile its modules
+os.environ["PATH"] += os.pathsep + str(Path(sys.executable).parent)  # for ansible-inventory
 
 LONG_FOLDERS = frozenset(
     ["agent", "browser", "chaos", "cluster", "conformance", "docker", "emulated", "networks", "system", "uml"]

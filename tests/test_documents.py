@@ -101,7 +101,7 @@ def scenarios():
             if first == "driver":
                 text = "network:\n" + textwrap.indent(text, "  ")
             if first in ("driver", "network"):
-                text = "seatrial: 1\n" + text
+                text = "seatrial: 2\n" + text
             if first in ("driver", "network", "seatrial") and "\ngate:" not in text:
                 yield pytest.param(text, id=f"{named(page)}-{number}")
 

@@ -20,7 +20,6 @@ def test_a_wheel_has_type_markers_and_working_examples(tmp_path):
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(site)
         assert {"runner/py.typed", "faults/py.typed", "seatrial/py.typed"} <= set(archive.namelist())
-        assert "faults/aliases.txt" in archive.namelist()
         assert not [name for name in archive.namelist() if "__pycache__" in name]
         assert archive.getinfo("runner/examples/attach/network.sh").external_attr >> 16 & 0o100
 

@@ -60,18 +60,18 @@ def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
 def _attach(folder: str, run: str, owner: str) -> int:
     """Relay stdin and stdout to this host's daemon, and return the exit code."""
     from faults.agent.host.capabilities import missing
-    from faults.agent.host.relay import RelayError, relay
     from faults.agent.host.state_folder import FolderError, StateFolder
+    from faults.agent.host.stdio_proxy import ProxyError, run_proxy
 
     if missing_support := missing():
         _print_error(missing_support)
         return FORBIDDEN
     try:
-        relay(StateFolder(folder), run, owner)
+        run_proxy(StateFolder(folder), run, owner)
     except FolderError as problem:
         _print_error(str(problem))
         return FORBIDDEN
-    except (RelayError, OSError) as problem:
+    except (ProxyError, OSError) as problem:
         _print_error(str(problem))
         return BROKEN
     return 0
@@ -81,9 +81,9 @@ def _lab(state: str | None, run_folder: str | None) -> int:
     """Run a local agent in new namespaces. Return an exit code only if the state folder is unusable."""
     from functools import partial
 
+    from faults.agent.host.local_startup import boot
     from faults.agent.host.state_folder import FolderError, StateFolder
-    from faults.agent.local_startup import boot
-    from faults.agent.main_process import serve
+    from faults.agent.server.main_process import serve
 
     try:
         folder = StateFolder(state) if state is not None else None

@@ -20,7 +20,7 @@ from types import MappingProxyType
 from faults.agent.kernel import netlink
 from faults.agent.kernel.netlink import Netlink
 from faults.agent.kernel.syscalls import CLONE_NEWNET, net_namespace, setns, unshare
-from faults.agent.ports import Ports
+from faults.agent.protocol.ports import Ports
 
 _NODES_PER_SUBNET = 254
 _MAX_NODES = _NODES_PER_SUBNET * 256

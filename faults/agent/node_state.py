@@ -10,13 +10,13 @@ from types import MappingProxyType
 from typing import Any, NamedTuple, Optional, Union
 
 from faults.agent import lab_network
-from faults.agent.conditions.limits.volumes import read_disk
 from faults.agent.discovery import location
 from faults.agent.discovery.restart_records import RestartRecord
+from faults.agent.disks.volumes import read_disk
 from faults.agent.event_loop import Timer
-from faults.agent.ports import Ports, read_ports
-from faults.agent.processes.signal_tasks import Task, TerminateTask
-from faults.agent.request_fields import mapping_field, string_field, string_mapping_field
+from faults.agent.kernel.signal_tasks import Task, TerminateTask
+from faults.agent.protocol.ports import Ports, read_ports
+from faults.agent.protocol.request_fields import mapping_field, string_field, string_mapping_field
 
 RUNNING, PAUSED, DOWN = "running", "paused", "down"
 STOP_S = 10.0
@@ -88,7 +88,16 @@ class Program(NamedTuple):
 
 
 class Spec(NamedTuple):
-    """A node's specification (NODE in the agent protocol)."""
+    """A node's specification in the requests ``create``, ``describe`` and ``attach``.
+
+    ``run``, ``env``, ``cwd`` and ``log`` describe its command. With a ``spawner``, that fork server starts
+    the node instead, and receives ``config``. ``restarts`` is ``always`` if the agent restarts the node when
+    it exits, and otherwise ``never``. ``files`` maps paths in the folder ``data`` to texts to write.
+
+    ``stop_s`` and ``stop_signal`` default to the request's ``platform_stop_s`` and ``platform_stop_signal``,
+    which the agent reads itself for a unit or a named container. ``stop_signal`` is what ``term`` stands for;
+    if the request sets it, ``stop`` is not used.
+    """
 
     name: str
     run: Sequence[str]
@@ -301,7 +310,7 @@ class Node:
 
 
 def read_spec(raw: Mapping[str, Any]) -> Spec:
-    """Parse a protocol NODE. Raises KeyError for a missing field, ValueError for a bad value."""
+    """Parse a node's specification. Raises KeyError for a missing field, ValueError for a bad value."""
     name = raw["name"]
     restarts = raw.get("restarts") or "never"
     if not isinstance(name, str) or not name or name.startswith("@"):

@@ -2,6 +2,8 @@
 
 Sockets are identified by kernel cookie, so a new connection between the same ports is unaffected. Programs
 see ECONNABORTED, or ECONNRESET if the peer's socket was destroyed first.
+
+Connections that only one side has closed are reset too.
 """
 
 from __future__ import annotations

@@ -175,6 +175,8 @@ def _read(path: str) -> tuple[dict[int, Record], int, int]:
             entry["what"]  # a record without a kind raises KeyError
         except (ValueError, KeyError, TypeError, OverflowError):
             continue
+        if "keeper" in entry:  # the name of ``tracer`` in the ``clock`` records of releases up to 0.6
+            entry["tracer"] = entry.pop("keeper")
         records[number] = {**entry, "n": number}
         last_number = max(last_number, number)
     return records, last_number, valid_length

@@ -20,7 +20,7 @@ class Status(IntEnum):
 
 @dataclass(frozen=True, order=True)
 class DiskOperation:
-    """An operation on the data directory of a node that is down. See *Storage* in the agent protocol."""
+    """An operation on the data directory of a node that is down; see ``faults.agent.storage.operations``."""
 
     do: str
     files: str = "*"

@@ -11,7 +11,7 @@ from faults.conditions.condition import OnNodes
 
 @dataclass(frozen=True, order=True)
 class SyscallRule:
-    """An action on matching calls. See *Storage* in the agent protocol."""
+    """An action on matching calls, which ``faults.agent.conditions.syscalls`` applies."""
 
     do: str
     call: str = "fsync"

@@ -14,9 +14,9 @@ from runner.api.export_targets import event_callback, open_exports, validate_tar
 from runner.api.loading import campaign_errors, wall_seconds
 from runner.api.stored_campaign import Campaign
 from runner.campaigns import scheduler
-from runner.campaigns.auto_jobs import AutoJobs
 from runner.campaigns.gate.folder import GateFolderError, create_folder
 from runner.campaigns.gate.gate_file import shared_network
+from runner.campaigns.trials.auto_jobs import AutoJobs
 from runner.engine.run import RunOptions
 from runner.limits import MAX_JOBS
 from runner.records.exit_codes import HELD

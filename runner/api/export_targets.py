@@ -10,7 +10,7 @@ from runner.api.errors import InputError
 from runner.api.output import warn
 
 if TYPE_CHECKING:
-    from runner.campaigns.trial_processes import EventCallback
+    from runner.campaigns.trials.trial_processes import EventCallback
     from runner.exporters.dispatcher import Exports
 
 
@@ -18,7 +18,8 @@ def validate_targets(export: Sequence[str], *, json: bool = False) -> None:
     """Raise InputError if an export target is invalid."""
     if not export:
         return
-    from runner.exporters.targets import BadTarget, exporter_of, label
+    from runner.exporters.exporter import BadTarget
+    from runner.exporters.targets import exporter_of, label
 
     for text in export:
         try:

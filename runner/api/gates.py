@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Unpack
 
+from runner.advised_commands import command
 from runner.api import arguments, html_reports, loading, manifest, output
 from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session
@@ -15,9 +16,9 @@ from runner.api.errors import InputError, RunError
 from runner.api.export_targets import event_callback
 from runner.api.stored_campaign import Gate
 from runner.campaigns import model, resume
-from runner.campaigns.chart_pins import ChartPins
 from runner.campaigns.gate import state
 from runner.campaigns.gate.candidate.scope import STANDARD, standard_gate
+from runner.campaigns.gate.chart_pins import ChartPins
 from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder, GateFolderError, to_json
@@ -103,8 +104,7 @@ def gate(
         pins = ChartPins(resumed_gate)  # keeps the Helm charts the same for all trials
         source = Path(stored.gate.file) if stored else source
         if stored:
-            again = ["seatrial", "gate", str(resumed_gate), *["--allow-exec"] * session.allow_exec]
-            again += ["--sign", str(signing_key)] if signing_key else []
+            again = partial(command, "gate", resumed_gate, allow_exec=session.allow_exec, sign=signing_key)
             given = dict(resumed_params(stored.gate, given, again))
         loaded_gate = loading.load_gate(
             source, network, allow_exec=session.allow_exec, survey=pins.survey,
@@ -141,8 +141,6 @@ def gate(
     flags |= {"baseline": baseline} if baseline and not definition.baseline else {}
     commands = GateCommands(definition, folder.path, {**flags, "jobs": options.get("jobs")})
 
-    # The trials that a resumed gate has already run: as cached in its gate.json, and as found in its folder.
-    cached_results = stored.cache.results if stored and stored.cache else ()
     earlier_count = len(stored.history.results) if stored else 0
     session.note(f"{definition.name}: {count(definition.trials(), 'trial')}; {folder.path}")
 
@@ -153,7 +151,6 @@ def gate(
             folder,
             parallel=parallel,
             baseline=chosen_baseline,
-            results=cached_results,
             whole=run_all,
             options=session.trial_options(keep_failed=keep_failed),
             on_trial=output.trial_reporter(earlier_count, quiet=session.quiet),
@@ -164,7 +161,7 @@ def gate(
                 parallel, _pod_pool(pods, session, folder.path) if pods else None
             ),
             prepare=lambda: resume.prepare_gate(
-                definition, folder.path, chosen_baseline, cached_results, commands.start_again()
+                definition, folder.path, chosen_baseline, commands.start_again()
             ),
         )
         data = _run(definition, scheduler, folder, commands)

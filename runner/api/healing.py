@@ -15,7 +15,7 @@ from pathlib import Path
 
 from runner.api import arguments, loading, output
 from runner.api.errors import InputError
-from runner.campaigns.gate.never_rule import stored_scenario
+from runner.campaigns.trials.never_rule import stored_scenario
 from runner.input_files import read_bytes, read_json
 from runner.networks import drivers, host_records, orphans, ssh
 from runner.networks.agents import state_directories

@@ -9,8 +9,9 @@ from dataclasses import dataclass, field
 from typing import Any, Self, Unpack
 
 from faults.fault import catalogue
+from runner.api.arguments import duration, to_json
 from runner.api.errors import InconclusiveError, InputError, NotHeldError, RunError, ViolatedError, error_of
-from runner.api.running import Options, Source, abort, duration, finished_run, start, to_json
+from runner.api.running import Options, Source, abort, finished_run, start
 from runner.api.stored_run import Run
 from runner.engine.control.client import ControlError
 from runner.engine.control.run_process import RunProcess

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
@@ -46,6 +46,7 @@ def load(
     sets: Sequence[str] = (),
     survey: Discovery | None = None,
     allow_exec: bool | None = None,
+    accepts_network: bool = False,
 ) -> list[Scenario]:
     """Load scenario files in the given order. Raises InputError with all problems, or RunError.
 
@@ -55,6 +56,8 @@ def load(
     - True: predicate files are executed.
     - False: every external program is a problem, so that all are listed before the engine refuses one.
     - None: nothing is executed and nothing is refused, for commands that only read the scenario.
+
+    With ``accepts_network``, a network file is loaded as a scenario without steps.
     """
     from runner.engine.exec_policy import exec_problems
     from runner.networks import drivers
@@ -62,7 +65,13 @@ def load(
     survey = survey or drivers.survey
     with campaign_errors():
         scenarios, problems = read(
-            files, network=network, params=params, sets=sets, survey=survey, allow_exec=bool(allow_exec)
+            files,
+            network=network,
+            params=params,
+            sets=sets,
+            survey=survey,
+            allow_exec=bool(allow_exec),
+            accepts_network=accepts_network,
         )
     if allow_exec is False:
         problems += [problem for scenario in scenarios.values() for problem in exec_problems(scenario)]
@@ -78,6 +87,7 @@ def read(
     sets: Sequence[str],
     survey: Discovery | None = None,
     allow_exec: bool = False,
+    accepts_network: bool = False,
 ) -> tuple[dict[Path, Scenario], list[Problem]]:
     """Return the valid scenarios and the problems of the others, reading each file once.
 
@@ -85,6 +95,7 @@ def read(
     ``survey`` discovers the nodes of a network defined by selectors, and may raise NetworkError.
     """
     from runner.scenario import load
+    from runner.scenario.document.file_kinds import is_bare_network, top_level_keys
 
     values = parse_pairs("--param", params)
     parse_pairs("--set", sets)  # only checks the syntax
@@ -92,7 +103,11 @@ def read(
     problems: list[Problem] = []
     notes: tuple[str, ...] = ()
     for file in dict.fromkeys(files):
-        loaded = load(file, params=values, sets=sets, network=network, survey=survey, allow_exec=allow_exec)
+        is_network = accepts_network and network is None and is_bare_network(top_level_keys(file))
+        loaded = load(
+            {"seatrial": 2} if is_network else file, file=str(file), network=file if is_network else network,
+            params=values, sets=sets, survey=survey, allow_exec=allow_exec,
+        )  # fmt: skip
         if loaded.notes and tuple(loaded.notes) != notes:  # do not repeat the notes that were just printed
             notes = tuple(loaded.notes)
             print_notes(notes)
@@ -120,24 +135,35 @@ def load_gate(
     file: Path,
     network: Path | None,
     *,
-    allow_exec: bool,
+    allow_exec: bool | None,
     survey: Discovery | None = None,
     params: Mapping[str, str] | None = None,
     label: str = "",
 ) -> LoadedGate:
-    """Load and validate a gate file, which warnings call ``label``. Raises InputError or RunError."""
+    """Load and validate a gate file, which warnings call ``label``. Raises InputError or RunError.
+
+    ``allow_exec`` is as for ``load``. With None, the gate is only previewed: what this machine lacks is a
+    warning, and the caller shows the gate's scope.
+    """
     from runner.campaigns.gate.gate_file import read_gate
+    from runner.campaigns.gate.warnings import scope_warnings
     from runner.engine.exec_policy import exec_problems
     from runner.networks import drivers
     from runner.scenario.document.secrets import conceal_params
 
     with campaign_errors():
         loaded_gate = read_gate(
-            file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec, params=params
+            file, network=network, survey=survey or drivers.survey, allow_exec=bool(allow_exec), params=params
         )
     print_notes(loaded_gate.notes)
-    problems = [*loaded_gate.problems, *loaded_gate.missing]
-    if not allow_exec:
+    problems, warnings = list(loaded_gate.problems), list(loaded_gate.warnings)
+    if allow_exec is None:
+        shown = set(scope_warnings(loaded_gate.gate)) if loaded_gate.gate else set()
+        warnings = [warning for warning in warnings if warning not in shown]
+        warnings += [requirement.message for requirement in loaded_gate.missing]
+    else:
+        problems += loaded_gate.missing
+    if allow_exec is False:
         problems += [
             problem for scenario in loaded_gate.scenarios.values() for problem in exec_problems(scenario)
         ]
@@ -147,19 +173,19 @@ def load_gate(
     refuse(problems)
     for scenario in loaded_gate.scenarios.values():
         require_secrets(scenario)
-    print_notes(f"{label or file}: warning: {warning}" for warning in loaded_gate.warnings)
+    print_notes(f"{label or file}: warning: {warning}" for warning in warnings)
     assert loaded_gate.gate is not None
     # A gate stores and prints its own ``params``. Its trials use those of their series.
     gate = replace(loaded_gate.gate, params=conceal_params(loaded_gate.gate.params))
     return replace(loaded_gate, gate=gate)
 
 
-def require_secrets(scenario: Scenario, command: Sequence[str] = ()) -> None:
-    """Raise InputError if the scenario has placeholders without values, which ``command`` needs."""
+def require_secrets(scenario: Scenario, again: Callable[..., str] | None = None) -> None:
+    """Raise InputError if the scenario has placeholders without values; see ``secrets_request``."""
     from runner.redaction import placeholders
 
     if labels := placeholders.missing(scenario.secrets):
-        raise InputError(secrets_request(labels, command))
+        raise InputError(secrets_request(labels, again))
 
 
 def stored_scenario(folder: Path, *, allow_exec: bool | None = None, params: Sequence[str] = ()) -> Scenario:

@@ -6,9 +6,7 @@ import os
 from collections.abc import Mapping
 from typing import Any, TypedDict, Unpack
 
-from runner.api.arguments import assignments, integer, require_linux
-from runner.api.arguments import duration as duration
-from runner.api.arguments import to_json as to_json
+from runner.api.arguments import assignments, duration, integer, require_linux, to_json
 from runner.api.errors import error_of
 from runner.api.loading import lease_seconds, parse_pairs, wall_seconds
 from runner.api.stored_run import Run

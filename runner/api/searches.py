@@ -15,13 +15,14 @@ from runner.campaigns.explore.checks import declared_waivers
 from runner.campaigns.explore.continuation import last_trial, read_earlier
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk_faults
+from runner.campaigns.explore.investigation import FOUND
 from runner.campaigns.explore.operations import needing_exec
 from runner.campaigns.explore.report import gap_lines
-from runner.campaigns.explore.search import FOUND, Interrupted, Search, SearchError
+from runner.campaigns.explore.search import Search
 from runner.campaigns.explore.step_names import readable
 from runner.campaigns.explore.tally import SearchTally, read_tally
+from runner.campaigns.explore.trials import Interrupted, SearchError
 from runner.campaigns.gate.gate_file import shared_network
-from runner.chaostoolkit.translation.yaml_writer import flow
 from runner.networks.drivers import is_disposable
 from runner.plan.validate import ownership
 from runner.records import exit_codes
@@ -32,6 +33,7 @@ from runner.reports.formatting import clean, count
 from runner.reports.html import FILE
 from runner.scenario.document.secrets import conceal_flags
 from runner.scenario.model import Scenario
+from runner.yaml_writer import flow
 
 SIMULATIONS = 80
 """Number of schedules to simulate first, if the network is the devnet."""
@@ -227,7 +229,8 @@ def _waiver_lines(search: Search) -> list[str]:
     """List the waivers, and those that have no effect because they name only the scenario's own steps."""
     generated = search.space.kinds() | {template.get("name") for template in search.space.templates}
     own_steps, lines = {step.name for step in search.scenario.timeline} - generated, []
-    for waiver in declared_waivers(search.scenario) if search.scenario.format > 1 else ():
+    checks = search.scenario.standard | search.scenario.passive
+    for waiver in (one for one in declared_waivers(search.scenario) if one.check in checks):
         scope = ", ".join(filter(None, [waiver.fact, *(waiver.steps or ()), *(waiver.nodes or ())]))
         subject = f"{waiver.check} ({scope})" if scope else waiver.check
         selectors = (waiver.steps, [node.partition(".")[0] for node in waiver.nodes or ()])

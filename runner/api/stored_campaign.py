@@ -16,8 +16,8 @@ from runner.api.stored_run import Run
 from runner.campaigns.gate import state
 from runner.campaigns.gate.decision import Decision, GateOutcome
 from runner.campaigns.gate.folder import GateFolderError
-from runner.campaigns.run_discovery import FoundRuns, find
-from runner.campaigns.summary import summarize
+from runner.campaigns.sweeps.run_discovery import FoundRuns, find
+from runner.campaigns.sweeps.summary import summarize
 from runner.reports.csv_table import BOUNDS, EXPECTATION, tidy_table
 from runner.reports.formatting import clean, count
 from runner.reports.plot import plot, plot_caption

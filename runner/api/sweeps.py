@@ -13,13 +13,13 @@ from runner.api import arguments, html_reports, loading, output
 from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
 from runner.api.errors import InputError
-from runner.campaigns import sweep_setup
-from runner.campaigns.chart_pins import ChartPins
+from runner.campaigns.gate.chart_pins import ChartPins
 from runner.campaigns.gate.gate_file import scenario_of, shared_network
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Gate, Result
 from runner.campaigns.scheduler import TIME_LIMIT_REACHED, CampaignScheduler
-from runner.campaigns.sweep import Sweep, SweepFolder
+from runner.campaigns.sweeps import sweep_setup
+from runner.campaigns.sweeps.sweep import Sweep, SweepFolder
 from runner.limits import MAX_TRIALS
 from runner.networks import drivers
 from runner.records import exit_codes
@@ -75,13 +75,12 @@ def sweep(
             gate,
             folder,
             parallel=jobs,
-            results=earlier_results,
             options=session.trial_options(keep_failed=keep_failed, seed=definition.seed),
             whole=True,
             on_trial=output.trial_reporter(len(earlier_results), quiet=session.quiet),
             trials=lambda: session.processes(jobs),
             note=session.note,
-            prepare=lambda: sweep_setup.require_same_inputs(gate, path, earlier_results),
+            prepare=lambda: sweep_setup.require_same_inputs(gate, path),
             first_seed=definition.first_seed,
         )
         scheduler.run()

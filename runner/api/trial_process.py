@@ -25,7 +25,6 @@ from runner.engine.exec_policy import exec_problems
 from runner.engine.run import Listener, run_scenario
 from runner.engine.stop_signals import Stop
 from runner.engine.trial_request import TrialRequest
-from runner.judge.claims.claim import claims
 from runner.judge.verdict.outcome import fault_summary
 from runner.networks import drivers
 from runner.networks.base import NetworkError
@@ -38,6 +37,7 @@ from runner.reports.progress import ProgressReporter
 from runner.scenario import load
 from runner.scenario.document.file_kinds import is_bare_network, top_level_keys
 from runner.scenario.model import Scenario
+from runner.verification.claim import claims
 
 _LATE_IMPORTS = (
     *("runner.networks.local", "runner.chaostoolkit.journal", "runner.reports.junit"),

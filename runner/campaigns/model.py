@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
+from runner.records.built_in_rules import BuiltInRules
 from runner.records.containers import ContainerFailure
 from runner.records.gate_gaps import Gap
 from runner.records.standard_checks import AppliedWaiver, NotChecked
@@ -20,6 +22,9 @@ if TYPE_CHECKING:
     from runner.engine.gate_check import HostNeeds
 
 Outcome = Literal["held", "violated", "inconclusive"]
+TrialRole = Literal["candidate", "mixed", "previous"]
+"""What the faults of a trial meet in a candidate's gate: the candidate, both versions side by side, or the
+previous version as a control."""
 
 
 @dataclass(frozen=True)
@@ -44,11 +49,16 @@ class Series:
     """Whether it is left out if a host lacks a capability that it needs."""
     host_needs: tuple[HostNeeds, ...] = field(default=(), kw_only=True)
     """In a candidate's gate, the capabilities without which a host stops the gate before its first fault."""
-    is_mixed: bool = field(default=False, kw_only=True)
-    """Whether only some nodes run the candidate when the faults come."""
+    role: TrialRole | None = field(default=None, kw_only=True)
+    """The role of the trials that decide; None in a gate without a candidate."""
+    timelines: Mapping[TrialRole, Sequence[Mapping[str, Any]]] = field(default_factory=dict, kw_only=True)
+    """The steps that replace those of the file, for each role in which the scenario can run."""
     caveats: tuple[str, ...] = field(default=(), kw_only=True)
-    previous_sets: Mapping[str, str] = field(default_factory=dict, kw_only=True)
-    """The further ``sets`` that keep the nodes on the previous version; empty if that is impossible."""
+
+    def overrides(self, role: TrialRole | None = None) -> dict[str, str]:
+        """Return the ``sets`` with the timeline for a role, by default the series' own."""
+        steps = self.timelines.get(role) if (role := role or self.role) else None
+        return {**self.sets, **({} if steps is None else {"timeline": json.dumps(steps, ensure_ascii=False)})}
 
     @property
     def network_key(self) -> str:
@@ -71,6 +81,7 @@ class Rules:
     slower: float | None = None
     covers: tuple[str, ...] = ()
     """The defects that every held trial must be able to catch."""
+    built_in: BuiltInRules = field(default_factory=BuiltInRules, kw_only=True)
 
     @property
     def depends_only_on_counts(self) -> bool:
@@ -115,6 +126,11 @@ class Candidate:
         """The names of its versions; empty if the network has only one."""
         return " and ".join(dict.fromkeys(self.versions.values()))
 
+    def versions_in(self, role: TrialRole) -> tuple[str, ...]:
+        """Return the versions that meet the faults in a role, the older first. An unnamed one is empty."""
+        names = {"candidate": (self.name,), "mixed": (self.previous, self.name), "previous": (self.previous,)}
+        return names[role]
+
 
 @dataclass(frozen=True)
 class Gate:
@@ -141,7 +157,6 @@ class Gate:
     """The image of the pods that run the trials; empty if they run on this machine."""
     params: Mapping[str, str] = field(default_factory=dict)
     """The values of ``--param``."""
-    format: int = field(default=1, kw_only=True)
     left_out: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """The optional scenarios that the network cannot support, each with the reason."""
     candidate: Candidate | None = field(default=None, kw_only=True)
@@ -156,6 +171,14 @@ class Gate:
         """Return the total number of planned trials."""
         return sum(s.times + self.undisturbed for s in self.series)
 
+    def trial(
+        self, series: Series, number: int, undisturbed: bool = False, *, role: TrialRole | None = None
+    ) -> GateTrial:
+        """Return a trial of a series in a role, by default the series' own."""
+        role = role or series.role
+        versions = self.candidate.versions_in(role) if self.candidate and role else ()
+        return GateTrial(series.name, number, undisturbed, role=role, versions=versions)
+
 
 @dataclass(frozen=True, order=True)
 class GateTrial:
@@ -164,11 +187,13 @@ class GateTrial:
     series: str
     number: int
     undisturbed: bool = False
-    previous: bool = field(default=False, kw_only=True)
-    """Whether it repeats a failed trial on the previous version. It then decides nothing."""
+    role: TrialRole | None = field(default=None, compare=False, kw_only=True)
+    """None in a gate without a candidate. A trial in the role ``previous`` decides nothing."""
+    versions: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
+    """The versions that its faults meet; see ``Candidate.versions_in``."""
 
     def __str__(self) -> str:
-        if self.previous:
+        if self.role == "previous":
             return f"{self.series} on the previous version"
         return f"{self.series} {'undisturbed ' if self.undisturbed else ''}{self.number}"
 
@@ -280,5 +305,5 @@ class Baseline:
     identities: Mapping[str, Identity] = field(default_factory=dict)
     problem: str = ""
     regressed: bool | None = None
-    """The outcome of the comparison, for an old gate that did not store the baseline's figures."""
+    """The recorded outcome of the comparison, if the baseline's figures were not stored."""
     params: Mapping[str, str] = field(default_factory=dict)

@@ -3,86 +3,50 @@
 from __future__ import annotations
 
 import fcntl
-import hashlib
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from faults.agent.processes.executables import is_program
-from runner.campaigns import trial_identity, trial_records
+from runner.campaigns import trial_identity
 from runner.campaigns.attestation import resume_check
 from runner.campaigns.gate import state
 from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.gate.gate_file import network_file_of, scenario_of
 from runner.campaigns.gate.tally import identity_of, short_list
-from runner.campaigns.history import read_history, unrecorded
-from runner.campaigns.model import Baseline, Gate, Result
-from runner.engine.input_hashes import digest
+from runner.campaigns.model import Baseline, Gate
+from runner.campaigns.trials import trial_records
+from runner.campaigns.trials.history import read_history, unrecorded
+from runner.campaigns.trials.sources import Sources, first_sources
 from runner.records.run_directory import DirectoryError
-from runner.scenario.document.overrides import read_file
-from runner.scenario.document.secrets import file_hash
 
 ORPHAN_TIMEOUT_S = 180.0
 """How long trials may take to heal and end after their campaign was killed."""
-_IMAGE = "--in-cluster image"
 
 
-def _source_hash(path: str) -> str:
-    """Hash a source. Attempts are published, so the hash must not confirm a guess at a secret in the file."""
-    content = None if is_program(path) else read_file(Path(path), path, problems=[])
-    concealed = file_hash(content) if content else ""
-    return digest(path) if concealed in ("", hashlib.sha256(content or b"").hexdigest()) else concealed
+def sources_of(gate: Gate) -> Sources:
+    """Return a gate's scenario files, network files and reset programs, and the image that runs it."""
+    file_pairs = {(series.file, series.network) for series in gate.series}
+    files = {
+        path
+        for scenario_file, network_file in file_pairs
+        for path in (scenario_file, network_file or network_file_of(scenario_file))
+        if path
+    }
+    # Any argument of the reset command may name a program, relative to the gate file.
+    reset_arguments = gate.reset.run if gate.reset else ()
+    reset_paths = (os.path.join(gate.folder, argument) for argument in reset_arguments)
+    return Sources([*files, *filter(is_program, reset_paths)], gate.image)
 
 
-class Sources:
-    """The scenario files, network files and reset programs of a campaign, and the image that runs it."""
-
-    def __init__(self, gate: Gate) -> None:
-        """Collect the paths of the gate's input files. An empty path means that there is no network file."""
-        file_pairs = {(series.file, series.network) for series in gate.series}
-        files = {
-            path
-            for scenario_file, network_file in file_pairs
-            for path in (scenario_file, network_file or network_file_of(scenario_file))
-        }
-        # Any argument of the reset command may name a program, relative to the gate file.
-        reset_arguments = gate.reset.run if gate.reset else ()
-        reset_paths = (os.path.join(gate.folder, argument) for argument in reset_arguments)
-        reset_programs = filter(is_program, reset_paths)
-        self._files = sorted(os.path.normpath(path) for path in (*files, *reset_programs) if path)
-        self._image = {_IMAGE: gate.image} if gate.image else {}
-
-    def hashes(self) -> dict[str, str]:
-        """Return the current hashes of the campaign's input files."""
-        return {path: _source_hash(path) for path in self._files} | self._image
-
-    def changed(self, before: Mapping[str, str]) -> list[str]:
-        """Return the campaign inputs that differ from their recorded hashes.
-
-        ``before`` maps paths to hashes. If it is empty, nothing was recorded, and nothing counts as changed.
-        """
-        now = self.hashes()
-        if not before:
-            return []
-        return [name for name in {**before, **now} if before.get(name) != now.get(name)]
-
-
-def first_sources(records: Iterable[trial_records.Attempt]) -> Mapping[str, str]:
-    """Return the input file hashes that were recorded when a campaign began."""
-    return next((record.sources for record in records if record.sources), {})
-
-
-def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[str]:
-    """Describe the gate's inputs that have changed since the trials in the folder ``campaign`` ran.
-
-    ``listed`` has the results in ``gate.json``. Folders of earlier versions have no other trial records.
-    """
-    history = read_history(campaign, listed=listed)
+def changes(gate: Gate, campaign: Path) -> list[str]:
+    """Describe the gate's inputs that have changed since the trials in the folder ``campaign`` ran."""
+    history = read_history(campaign)
     # First compare the gate's own sources, such as the scenario files, with their hashes at its start.
-    sources = Sources(gate)
+    sources = sources_of(gate)
     original_hashes = first_sources(entry.attempt for entry in history.entries.values())
     changed = sources.changed(original_hashes)
     # Then compare the settings, files and programs with which each series ran.
@@ -95,22 +59,20 @@ def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[s
     return list(dict.fromkeys(changed))
 
 
-def prepare_gate(
-    gate: Gate, path: Path, baseline: Baseline | None, listed: Sequence[Result], again: str = ""
-) -> None:
+def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, again: str = "") -> None:
     """Check that the trials in the folder ``path`` are still valid, then store the gate's definition there.
 
-    ``listed`` has the results that the gate last wrote; it is empty for a new gate. Raises GateFolderError if
-    results or inputs have changed, advising the command ``again``, and DirectoryError.
+    Raises GateFolderError if results or inputs have changed, advising the command ``again``, and
+    DirectoryError.
     """
     again = again or GateCommands(gate, path).start_again()
-    altered = resume_check.alterations(path) or unrecorded(path, listed)
+    altered = resume_check.alterations(path) or unrecorded(path)
     if altered:
         raise GateFolderError(
             f"{path}: cannot resume, because its results cannot be verified: {short_list(altered)}; "
             f"restore them, or start again: {again}"
         )
-    if changed := changes(gate, path, listed):
+    if changed := changes(gate, path):
         raise GateFolderError(
             f"{path}: cannot resume, because inputs have changed: {short_list(changed)}; "
             f"restore them, or start again: {again}"

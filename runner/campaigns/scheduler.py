@@ -13,13 +13,13 @@ from runner.campaigns.gate.candidate.rules import is_futile
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.gate.state import decision_of
-from runner.campaigns.history import Entry, History
-from runner.campaigns.model import Baseline, Gate, GateTrial, Result, Series
-from runner.campaigns.trial_order import remaining_trials
-from runner.campaigns.trial_pool import TrialPool
-from runner.campaigns.trial_processes import Processes, ProcessExit
-from runner.campaigns.trial_progress import TrialProgress
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.gate.trial_order import remaining_trials
+from runner.campaigns.model import Baseline, Gate, GateTrial, Result, Series, TrialRole
+from runner.campaigns.trials.history import Entry, History
+from runner.campaigns.trials.trial_pool import TrialPool
+from runner.campaigns.trials.trial_processes import Processes, ProcessExit
+from runner.campaigns.trials.trial_progress import TrialProgress
+from runner.campaigns.trials.trial_results import read_result
 from runner.engine.clock import RunClock
 from runner.engine.early_end import EarlyEndMode
 from runner.engine.gate_check import GateNeeds
@@ -39,9 +39,11 @@ class TrialProcesses(Processes[Key]):
     """Runs a campaign's trials and resets as local subprocesses."""
 
 
-def request_for(series: Series, out: Path, options: RunOptions) -> TrialRequest:
-    """Return the request for a trial of a series."""
-    return TrialRequest(series.file, str(out), options, series.network, series.params, series.sets)
+def request_for(
+    series: Series, out: Path, options: RunOptions, role: TrialRole | None = None
+) -> TrialRequest:
+    """Return the request for a trial of a series in a role, by default the series' own."""
+    return TrialRequest(series.file, str(out), options, series.network, series.params, series.overrides(role))
 
 
 def result_of(
@@ -66,7 +68,7 @@ def early_end(gate: Gate, series: Series, trial: GateTrial, *, whole: bool = Fal
 
 
 class CampaignScheduler:
-    """One session of a campaign. ``results`` are the listed trials of an old folder without records.
+    """One session of a campaign.
 
     ``prepare`` is called once the folder is locked and earlier trials have ended. With ``first_seed``, trials
     with the same number have the same seed in every series.
@@ -79,7 +81,6 @@ class CampaignScheduler:
         *,
         parallel: int,
         baseline: Baseline | None = None,
-        results: Sequence[Result] = (),
         words: Sequence[str] = (),
         whole: bool = False,
         on_trial: Callable[[Result], None] = lambda result: None,
@@ -107,7 +108,6 @@ class CampaignScheduler:
         self._on_refusal = on_refusal
         self._progress = TrialProgress() if shows_steps else None
         self._open_processes = trials
-        self._earlier_results = results
         self._prepare = prepare
         self._first_seed = first_seed
         self._options = options or RunOptions()
@@ -118,7 +118,7 @@ class CampaignScheduler:
             parallel=parallel,
             folder=folder.path,
             never=gate.rules.never,
-            sources=resume.Sources(gate),
+            sources=resume.sources_of(gate),
             reset=gate.reset,
             reset_folder=gate.folder,
             arguments=words,
@@ -144,7 +144,7 @@ class CampaignScheduler:
         with resume.locked(self._folder.path, pool.note) as lock:
             self._prepare()
             pool.processes = self._open_processes()
-            pool.recover(self._earlier_results)
+            pool.recover()
             self._update_decision()
             with pool.processes:
                 # Trials inherit the lock, so that a resume waits for any that outlive this process.
@@ -168,12 +168,11 @@ class CampaignScheduler:
     def _repeat_on_previous(self, lock: int) -> None:
         """Repeat each series' first failed trial with its seed, but without the upgrade."""
         pool, repeated = self._pool, {result.trial.series for result in self._decision.on_previous}
+        failures = first_failures(self._gate, [*self.results, *self._decision.interrupted])
         seeds = {
-            replace(failure.trial, previous=True): failure.seed
-            for name, failure in first_failures(
-                self._gate, [*self.results, *self._decision.interrupted]
-            ).items()
-            if name in self._series and self._series[name].previous_sets and name not in repeated
+            self._gate.trial(series, one.trial.number, one.trial.undisturbed, role="previous"): one.seed
+            for name, one in failures.items()
+            if (series := self._series.get(name)) and "previous" in series.timelines and name not in repeated
         }
         if not seeds:
             return
@@ -187,8 +186,7 @@ class CampaignScheduler:
                 for trial, seed in list(seeds.items()):
                     series, request = self._series[trial.series], self._request(trial)
                     options = replace(request.options, seed=seed, name=f"{request.options.name}-previous")
-                    request = replace(request, sets={**series.sets, **series.previous_sets}, options=options)
-                    if pool.offer(trial, request, series.network_key):
+                    if pool.offer(trial, replace(request, options=options), series.network_key):
                         del seeds[trial]
                 self._wait()
 
@@ -283,11 +281,12 @@ class CampaignScheduler:
             seed=self._options.seed if self._first_seed is None else self._first_seed + trial.number - 1,
             undisturbed=trial.undisturbed,
             phase=None,
-            needs_all_checks=bool(self._gate.candidate) and not (trial.previous or self._has_judged),
-            gate_needs=None if trial.previous else self._needs(),
+            needs_all_checks=bool(self._gate.candidate)
+            and not (trial.role == "previous" or self._has_judged),
+            gate_needs=None if trial.role == "previous" else self._needs(),
             blind_spots=bool(self._gate.rules.covers) and not trial.undisturbed,
         )
-        return request_for(series, self._folder.trials, options)
+        return request_for(series, self._folder.trials, options, trial.role)
 
     def _on_result(self, entry: Entry) -> None:
         """Report a result and update the decision. End the session if more trials cannot help."""
@@ -298,7 +297,7 @@ class CampaignScheduler:
             return
         if not (entry.is_interrupted or result.gaps):  # the decision follows, and gives the gaps
             self._on_trial(result)
-        if result.trial.previous:
+        if result.trial.role == "previous":
             return
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"

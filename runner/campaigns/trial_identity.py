@@ -26,7 +26,7 @@ from runner.scenario.document.overrides import read_file
 from runner.scenario.document.parameters import format_scalar, recorded_values
 from runner.scenario.files.plugin_usage import PluginUsage
 from runner.scenario.model import Scenario
-from runner.scenario.validation import RESOLVED, STANDARD
+from runner.scenario.resolved_keys import RESOLVED, STANDARD
 
 _LABELS = frozenset({"seatrial", "name", "about", "parameters", "sweep", RESOLVED})
 _RELEASE = re.compile(
@@ -63,7 +63,7 @@ class Identity:
     settings: Mapping[str, str] = field(default_factory=dict)
     """The resolved scenario as paths and values, independent of the folder that it was checked out in."""
     files: Mapping[str, InputFile] | None = None
-    """Referenced files by relative path; None for runs that predate ``inputs.json``."""
+    """Referenced files by relative path; None if not recorded."""
     programs: tuple[Program, ...] = ()
     variables: Mapping[str, str] | None = None
     """Hashes of the shell variables that the deployment uses and that were set; None if not recorded."""
@@ -135,7 +135,6 @@ def of_run(folder: Path) -> Identity:
     files = variables = None
     unhashed: tuple[str, ...] = ()
     running = Running()
-    # Runs of earlier versions have no ``inputs.json``.
     with suppress(OSError, ValueError, KeyError, TypeError):
         data = json.loads(run.inputs.read_bytes())
         files = _relative([InputFile(**f) for f in data["files"]], scenario_folder)
@@ -236,7 +235,7 @@ def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
         outputs = {name: file for name, file in recorded.files.items() if file.is_output}
         now = replace(now, files={**(now.files or {}), **outputs})
     elif scenario.network.driver == "local":
-        # Older runs recorded no files. The node programs are on this machine, so hash those again instead.
+        # No files were recorded. The node programs are on this machine, so hash those again instead.
         rehashed = [
             replace(program, sha256=digest(program.name) or program.sha256) for program in recorded.programs
         ]

@@ -16,7 +16,8 @@ from runner.chaostoolkit.seatrial_activities import func_of
 from runner.chaostoolkit.step_arguments import available_faults, escape_dollars, step_of
 from runner.scenario import load
 from runner.scenario.document.references import names_in_expectation, names_in_step
-from runner.scenario.validation import RESOLVED
+from runner.scenario.document.top_level import is_format_1
+from runner.scenario.resolved_keys import RESOLVED
 
 Activity = Mapping[str, Any]
 
@@ -70,7 +71,7 @@ def scenario_of(
     timed_steps = [(name, {"at": "0s", **step}) for name, step in (*timeline, *_waits(method))]
     # Probes inside the method are validated too, but are not part of the scenario.
     problems = _problems(network, timed_steps, [*expectations, *_expectations(method)])
-    schedulable = schedulable_steps(method, may_follow=network.get("seatrial") == 2)
+    schedulable = schedulable_steps(method, may_follow=not is_format_1(network))
     other_sections = {key: value for key, value in network.items() if key not in ("timeline", "expect")}
     document = {
         **other_sections,

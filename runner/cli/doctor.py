@@ -27,15 +27,6 @@ EPILOG = (
 )
 LOCAL_DRIVER = "local"
 """The driver that depends on this machine's capabilities."""
-JSON_NAMES = {
-    "nftables (network partitions)": "packet filter (cuts)",
-    "ptrace (clock skew)": "tracing (clock errors)",
-    "vDSO patching (clock skew)": "clock patch",
-    "traffic shaping": "link conditions",
-    "cgroups": "control groups",
-    "attaching to existing nodes": "attaching to nodes that run already",
-}
-"""A check's title → its released name in the JSON output, by which programs select it."""
 
 
 def register(app: typer.Typer) -> None:
@@ -70,16 +61,11 @@ def doctor(
     )
     can_run = all(finding.ok for finding in findings if finding.needed)
     if json:
-        data = {driver: can_run, "findings": [_to_json(finding) for finding in findings]}
+        data = {driver: can_run, "findings": [{**asdict(one), "title": one.name} for one in findings]}
         console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
         _print(findings, can_run, driver, color=not no_color)
     raise typer.Exit(exit_codes.HELD if can_run else exit_codes.ABORTED)
-
-
-def _to_json(finding: Capability) -> dict[str, object]:
-    """Serialize a capability. ``name`` is its stable, released name, and ``title`` the displayed one."""
-    return {**asdict(finding), "name": JSON_NAMES.get(finding.name, finding.name), "title": finding.name}
 
 
 def _check_driver(driver: str, file: Path | None, params: list[str]) -> Iterator[Capability]:

@@ -10,7 +10,15 @@ from typing import Annotated
 import typer
 
 from runner.cli.shared import console, inputs
-from runner.cli.shared.options import AllowExec, File, JsonFlag, NetworkFile, NoColor, Params, Sets
+from runner.cli.shared.options import (
+    AllowExec,
+    JsonFlag,
+    NetworkFile,
+    NoColor,
+    Params,
+    ScenarioOrNetwork,
+    Sets,
+)
 from runner.reports.formatting import clean
 
 EPILOG = (
@@ -29,7 +37,7 @@ def register(app: typer.Typer) -> None:
 
 
 def probe(
-    file: File,
+    file: ScenarioOrNetwork,
     node: Annotated[
         list[str],
         typer.Option(
@@ -68,15 +76,11 @@ def probe(
     With --json, the output is {ok, requests, problems, advice}. Each request has node, role, request, status,
     response, facts, missing (a reason and a suggestion for each fact), outcome, error and ok.
     """
-    from runner.campaigns.gate.candidate.scope import standard_gate
     from runner.engine.probe import session
     from runner.reports.probe_report import format_probe
-    from runner.scenario.document.file_kinds import is_bare_network, top_level_keys
 
     wait_s = None if wait is None else inputs.seconds("--wait", wait)
-    if network is None and is_bare_network(top_level_keys(file)):
-        file, network = standard_gate().with_name("pause.yaml"), file
-    scenario = inputs.load([file], network=network, params=param, sets=sets)[0]
+    scenario = inputs.load([file], network=network, params=param, sets=sets, accepts_network=True)[0]
     scenario = replace(scenario, workload=()) if no_workload else scenario
     result = session.probe(
         scenario,

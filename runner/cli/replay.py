@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from runner.advised_commands import command
 from runner.cli.shared import console, inputs
 from runner.cli.shared.options import AllowExec, JsonFlag, NoColor, Quiet, RunFolder
 
@@ -40,6 +40,7 @@ def replay(
     ] = None,
 ) -> None:
     """Rerun a trial with the same scenario, seed and target nodes."""
+    from runner.advised_commands import command
     from runner.api.loading import require_secrets
     from runner.cli.shared.trial_results import TrialOptions, finish
     from runner.cli.shared.trial_runner import run_trial
@@ -49,8 +50,7 @@ def replay(
     events = inputs.read_events(folder)
     scenario = inputs.stored_scenario(folder, allow_exec=allow_exec, params=params or ())
     with inputs.exit_on_input_error():
-        flags = ["--out", str(out), *["--allow-exec"] * allow_exec]
-        require_secrets(scenario, ["seatrial", "replay", str(run), *flags])
+        require_secrets(scenario, partial(command, "replay", run, out=out, allow_exec=allow_exec))
     options = TrialOptions(
         out=out,
         seed=next((int(e["seed"]) for e in events if e["event"] == "run"), None),

@@ -55,8 +55,9 @@ def report(
     from runner.campaigns.attestation import manifest
     from runner.campaigns.gate import state
     from runner.campaigns.gate.folder import TRIALS, GateFolderError
-    from runner.campaigns.run_discovery import CAMPAIGN_FILES, find
-    from runner.campaigns.summary import summarize
+    from runner.campaigns.sweeps.run_discovery import find
+    from runner.campaigns.sweeps.summary import summarize
+    from runner.campaigns.trials.trial_records import CAMPAIGN_FILES
 
     try:
         gate = state.load(folder) if state.is_gate(folder) else None

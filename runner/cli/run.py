@@ -13,6 +13,7 @@ import typer
 from runner.api import manifest
 from runner.api.export_targets import event_callback, open_exports, validate_targets
 from runner.api.loading import lease_seconds
+from runner.api.trial import TrialResult
 from runner.cli.shared import console, inputs
 from runner.cli.shared.options import (
     AllowExec,
@@ -34,7 +35,7 @@ from runner.cli.shared.options import (
     Sign,
 )
 from runner.cli.shared.plan_preview import format_plan, make_plan
-from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish
+from runner.cli.shared.trial_results import TrialOptions, finish
 from runner.cli.shared.trial_runner import run_trial
 from runner.limits import MAX_JOBS, MAX_TRIALS
 from runner.records import exit_codes
@@ -247,7 +248,7 @@ def _print_dry_run(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None,
     for file, scenario in scenarios:
         console.out(format_plan(make_plan(file, scenario, seed), seed, **flags), end="")
         try:
-            lines = drivers.foretell(scenario.network)
+            lines = drivers.planned_resources(scenario.network)
         except NetworkError as error:
             console.fail(str(error), exit_codes.ABORTED)
         console.out("\ntemporary resources that the run would create")

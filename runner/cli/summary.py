@@ -72,8 +72,8 @@ def summary(
     as a formula is prefixed with an apostrophe. --json has all quantities: 'quantities' in each group, and
     'measurements' in each trial.
     """
-    from runner.campaigns.run_discovery import find
-    from runner.campaigns.summary import summarize
+    from runner.campaigns.sweeps.run_discovery import find
+    from runner.campaigns.sweeps.summary import summarize
     from runner.reports.quantities import QuantityError
 
     result = summarize(find(runs))

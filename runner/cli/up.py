@@ -10,12 +10,13 @@ import typer
 
 from runner.advised_commands import command
 from runner.cli.shared import console, inputs
-from runner.cli.shared.options import AllowExec, File, NetworkFile, NoColor, Params, Seed, Sets
+from runner.cli.shared.options import AllowExec, NetworkFile, NoColor, Params, ScenarioOrNetwork, Seed, Sets
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
 EPILOG = (
     "\b\nExamples:\n"
+    "  seatrial up network.yaml\n"
     "  seatrial up scenarios/devnet/halves.yaml\n"
     "  seatrial up my.yaml --set network.nodes.count=20\n\n"
     "\b\nThe network runs until Ctrl-C. From another terminal:\n"
@@ -30,7 +31,7 @@ def register(app: typer.Typer) -> None:
 
 
 def up(
-    file: File,
+    file: ScenarioOrNetwork,
     out: Annotated[
         Path, typer.Option("--out", metavar="DIR", help="Directory in which to create the run directory.")
     ] = Path("runs"),
@@ -41,7 +42,7 @@ def up(
     allow_exec: AllowExec = False,
     no_color: NoColor = False,
 ) -> None:
-    """Start a scenario's network, without its timeline, and keep it running until Ctrl-C."""
+    """Start a network, without any timeline, and keep it running until Ctrl-C."""
     from runner.cli.shared.progress_display import show_progress
     from runner.cli.shared.trial_results import TrialOptions
     from runner.cli.shared.trial_runner import directory_error, engine
@@ -49,7 +50,9 @@ def up(
     from runner.records.journal import JournalError
     from runner.records.run_directory import DirectoryError
 
-    scenario = inputs.load([file], network=network, params=param, sets=sets, allow_exec=allow_exec)[0]
+    scenario = inputs.load(
+        [file], network=network, params=param, sets=sets, allow_exec=allow_exec, accepts_network=True
+    )[0]
     bare = edits.without_timeline(scenario)
     options = TrialOptions(out=out, seed=seed, keep="always", color=not no_color, allow_exec=allow_exec)
     try:

@@ -102,7 +102,8 @@ def watch(
     """Run trials on an existing network, one at a time, until an error budget is spent.
 
     While the network is unhealthy, no faults are injected; it is polled until it recovers. With --json, each
-    trial is printed as one line on standard output.
+    trial is printed as one line on standard output. A trial starts only if the scenario's longest trial so
+    far would end before the quiet hours.
     """
     from runner.campaigns.scheduler import TrialProcesses
     from runner.campaigns.watch import options
@@ -182,8 +183,9 @@ def _load_series(
     """
     from runner.campaigns.gate.gate_file import shared_network
     from runner.campaigns.model import Series
+    from runner.scenario.document.file_kinds import is_gate, top_level_keys
 
-    gates = [file for file in files if inputs.is_gate(file)]
+    gates = [file for file in files if is_gate(top_level_keys(file))]
     if gates and len(files) > 1:
         console.fail(f"{gates[0]} is a gate file, which has its own scenarios: pass no other files with it")
     if gates:

@@ -83,7 +83,7 @@ class AdminRequests:
         """Make the monitor processes send the request once; return each node's response, or an empty one."""
         responses = self._driver.link.request(
             "fetch",
-            eye=True,  # address the monitor process, not the agent
+            monitor=True,
             gets=self._entries(request, nodes, timeout_s),
             timeout=timeout_s,
             within_s=timeout_s + LINK_GRACE_S,

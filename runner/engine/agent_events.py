@@ -23,7 +23,7 @@ from runner.records.events.nodes import PlaceEvent
 from runner.records.events.observations import SampleEvent, StopSampleEvent
 from runner.records.events.run import ProgressEvent
 from runner.records.events.union import EVENTS
-from runner.records.events.writing import emit, relay
+from runner.records.events.writing import emit, emit_raw
 
 UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run directory"
 JOURNALLED_EVENTS = tuple(kind for kind, event in EVENTS.items() if "raw" in event.__annotations__)
@@ -203,7 +203,7 @@ class AgentEvents:
         if name == "stopping":
             stop = group_of(self._live.driver.network, event["node"]).stop
             event = {**event, "clean_codes": stop.clean_codes} if stop and stop.clean_codes else event
-            event = {**event, "strict": True} if self._live.driver.network.format > 1 else event
+            event = {**event, "strict": True} if self._live.driver.network.checks_stop_codes else event
         if name in ("started", "resumed"):
             self._record_start(event)
         if name in ("started", "exited"):
@@ -250,7 +250,7 @@ class AgentEvents:
         now, zero = self._live.clock.now(), self._live.clock.zero
         if zero is not None and zero < started_at < now - MAX_CHECK_DELAY_S:
             period = {"from": started_at, "to": now, "lost_s": now - started_at}
-            relay(self._live.write, "host_stall", t=now, cause="unobserved", **period)
+            emit_raw(self._live.write, "host_stall", t=now, cause="unobserved", **period)
 
     def _journal(self, event: Mapping[str, Any]) -> None:
         """Journal an event with its timestamps converted to the run clock."""
@@ -259,7 +259,7 @@ class AgentEvents:
             for key, value in event.items()
             if key not in ("event", "seq")
         }
-        relay(self._live.write, event["event"], t=fields.pop("at", None), **fields)
+        emit_raw(self._live.write, event["event"], t=fields.pop("at", None), **fields)
 
     def _on_link_changed(self, event: Mapping[str, Any]) -> None:
         """Handle the loss or recovery of the connection to a host's agent.

@@ -6,18 +6,18 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Literal
 
 from runner.engine.end_time import closes_at
+from runner.evidence.findings.finding import Answer
 from runner.judge.judge import judge
 from runner.judge.live.early_result import is_proved
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.statuses import ExpectationStatus
-from runner.judge.state.occurrences import Event
 from runner.judge.verdict.outcome import UNVERIFIED
 from runner.plan.model import Plan
-from runner.predicates.predicate import Answer
 from runner.records.seriousness import LIVENESS, failure_rank
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.checks.predicates import relative_bounds
 from runner.scenario.model import Scenario
+from runner.state.occurrences import Event
 
 EarlyEndMode = Literal["", "violated", "decided", "unsafe"]
 """``violated``: end at a definitive violation. ``decided``: also end once only ``always`` remains.

@@ -13,7 +13,7 @@ def exec_problems(scenario: Scenario) -> list[Problem]:
             program.at.file,
             program.at.line,
             program.at.column,
-            f"{program.label} '{program.name}' runs external code "
+            f"{program.kind} '{program.name}' runs external code "
             f"({program.runs}): allow it with --allow-exec",
         )
         for program in scenario.programs

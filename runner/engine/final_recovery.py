@@ -8,8 +8,8 @@ from math import inf
 
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.state.occurrences import Event
 from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
+from runner.state.occurrences import Event
 
 MAX_JUDGED_NODES = 100
 """Judging a larger network during its run takes too long, so it is watched for one more hold."""

@@ -102,6 +102,11 @@ def _sha256(path: str, *, read: bool = True) -> str:
     stat = os.stat(path)
     if not read or stat.st_size > MAX_BYTES or not os.path.isfile(path):
         return hashlib.sha256(f"{stat.st_size} {stat.st_mtime_ns}".encode()).hexdigest()
+    return content_sha256(path)
+
+
+def content_sha256(path: str) -> str:
+    """Return the SHA-256 of a file's content. Raises OSError."""
     with open(path, "rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
 

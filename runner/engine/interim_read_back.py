@@ -95,7 +95,7 @@ class InterimReadBacks:
         def request(action: str, **fields: Any) -> Any:
             wait_s = REPLY_S + (2 * within_s + self._lookups_s if action == "seek" else 0.0)
             return live.driver.link.request(
-                action, eye=True, within_s=wait_s, meanwhile=meanwhile, load=self._load_id, **fields
+                action, monitor=True, within_s=wait_s, meanwhile=meanwhile, load=self._load_id, **fields
             )
 
         request("load", prefix=workload.prefix, timeout=workload.timeout, seed=self._seed, walks=walks)

@@ -9,21 +9,21 @@ from typing import Any
 import runner
 from faults.fault import NodeInfo
 from runner.engine.clock import RunClock
-from runner.judge.observed.visibility import STARTUP_GRACE_S
-from runner.judge.state.desired_state import AppliedState
-from runner.judge.state.occurrences import Occurrence as Hit
+from runner.evidence.observed.visibility import STARTUP_GRACE_S
 from runner.networks.description import Network
 from runner.plan.membership import waiting_nodes
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.records.events.run import Node, RunEvent, StepEvent
 from runner.records.migration.journals import REVISION
+from runner.state.desired_state import AppliedState
+from runner.state.occurrences import Occurrence as Hit
 
 
 def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
     """Return the fields of ``run``, the first event; ``run`` is the run directory's name.
 
-    ``audits``, ``records_effects`` and ``narrow_excuses`` mark features of this journal, and ``undisturbed``
-    a control trial.
+    ``audits``, ``records_effects``, ``narrow_excuses`` and ``passive_checks`` mark features of this journal,
+    and ``undisturbed`` a control trial.
     """
     scenario = plan.scenario
     graces = startup_graces(scenario.network)
@@ -38,6 +38,7 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
         "audits": True,
         "records_effects": True,
         "narrow_excuses": True,
+        "passive_checks": True,
         "nodes": [_node(node, grace_s=graces.get(node.name), waits=node.name in waiting) for node in nodes],
         "quorum": scenario.network.quorum,
         "units": dict(scenario.network.units),

@@ -16,8 +16,6 @@ def keep_running(
     live: EventLoop, scheduler: Scheduler, readiness: Readiness, reachability: ReachabilityMonitor
 ) -> None:
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
-    # Only a new stop request ends the wait.
-    stop_requests = live.stop.request_count
     versions = {node: version.name for node, version in scheduler.model.on_nodes(Version).items()}
     scheduler.set_plan(replace(edits.clear_faults(scheduler.plan, live.clock.timeline()), versions=versions))
 
@@ -27,6 +25,6 @@ def keep_running(
         scheduler.send_ahead()
         reachability.run_due()
 
-    while live.stop.request_count == stop_requests and not live.agent_lost:
+    while not (live.stop.is_requested or live.agent_lost):
         live.process_events()
         live.if_reachable(run_periodic_work)

@@ -49,7 +49,7 @@ from runner.engine.stop_wait import awaiting_stops
 from runner.engine.triggers import Triggers
 from runner.engine.wait_notices import WaitNotices
 from runner.engine.workloads import WorkloadController
-from runner.judge.findings.share import names
+from runner.evidence.findings.share import names
 from runner.judge.live.live_judge import LiveJudge
 from runner.networks.agents.link import LinkError
 from runner.networks.deploy.driver import DeployedDriver
@@ -104,7 +104,6 @@ def _network_for(plan: Plan, *, externally_controlled: bool) -> Network:
         intercepted=intercepted_nodes(plan),
         lasts_s=faults_end_s,
         seed=plan.seed,
-        format=plan.scenario.format,
     )
 
 

@@ -8,14 +8,14 @@ from math import inf
 from faults.upgrade import Upgrade
 from runner.engine.clock import RunClock
 from runner.engine.scheduler import LEAD_S
-from runner.judge.findings.share import names
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.share import names
+from runner.evidence.observed.planned_halts import DATING_S
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.planned_halts import DATING_S
 from runner.judge.signals.expressions import predicates, restrict_to
 from runner.plan import planner
 from runner.plan.model import Plan
 from runner.predicates.logs.log import REPORT_LAG_S
-from runner.predicates.predicate import Answer
 from runner.records.events.nodes import HaltedEvent
 from runner.records.events.writing import Write, emit
 from runner.scenario.model import Step

@@ -194,8 +194,7 @@ class Readiness:
         ``incarnation`` is the node's current process. ``at`` is when its check passed; the default is now.
         """
         incarnation.done = True
-        # Drivers written for the first release have no set_up_again.
-        if node in self._needs_set_up and hasattr(self._driver, "set_up_again"):
+        if node in self._needs_set_up:
             self._needs_set_up.discard(node)
             future = self._submit(partial(self._driver.set_up_again, node))
             self._running_setups.append((node, incarnation, future))

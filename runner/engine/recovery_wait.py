@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import takewhile
 from math import inf
 
-from runner.judge.findings.finding import Answer
+from runner.evidence.findings.finding import Answer
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.live_recovery import LiveRecovery
 from runner.judge.live.run_so_far import LATER_S

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from runner.evidence.findings.finding import Answer
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.judge.excuses.host_stalls import aftermath_s
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.visibility import RESOLUTION_S
-from runner.predicates.predicate import Answer
 
 MAX_EXTENSION_S = 30.0
 

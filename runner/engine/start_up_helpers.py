@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from runner.judge.observed.snapshot import Snapshot
+from runner.evidence.observed.snapshot import Snapshot
 
 MAX_HELPERS = 3
 """More exits in one start are a restart loop."""

@@ -20,7 +20,7 @@ from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_actio
 from runner.engine.scheduler import LEAD_S
 from runner.engine.stop_wait import with_ended_stops
 from runner.engine.wait_notices import WaitNotices
-from runner.judge.findings.finding import Answer, Finding
+from runner.evidence.findings.finding import Answer, Finding
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.signals.expressions import restrict_to
 from runner.plan import planner as planning

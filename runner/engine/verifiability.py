@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection, Iterator
 from itertools import permutations, product
 from typing import NamedTuple
 
-from faults.agent.ports import numbers
+from faults.agent.protocol.ports import numbers
 from faults.conditions.ports import PortCut
 from faults.model import NetworkModel
-from runner.judge.claims.link_sampling import own_effect
-from runner.judge.findings.share import names
+from runner.evidence.findings.share import names
+from runner.measurements.link_sampling import own_effect
 from runner.networks.agents.probe_routes import Pair, ProbeRoutes
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.ports import ports_of

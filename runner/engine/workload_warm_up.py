@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from faults.agent.workload.evm.operations import DEPLOYMENT, SUITES
-from runner.judge.findings.share import names
+from runner.evidence.findings.share import names
 
 CLIENT_S = 30.0
 """The longest wait for a client's first response."""

@@ -30,7 +30,7 @@ from runner.networks.base import NetworkError
 from runner.records.events.nodes import ProblemEvent
 from runner.records.events.run import ProgressEvent
 from runner.records.events.workloads import HostClock, LoadControlEvent, SoughtEvent, WorkloadEvent
-from runner.records.events.writing import emit, relay
+from runner.records.events.writing import emit, emit_raw
 from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import Scenario
 from runner.workload.bitset import complement, parse_ranges
@@ -130,8 +130,7 @@ class WorkloadController:
     def _relay_acknowledged_keys(self) -> None:
         """Send each writer's newest acknowledged key to the agents, so that other hosts can read it back.
 
-        A key is identified by [stream index, request number]. ``eye`` addresses the agents' monitor
-        processes.
+        A key is identified by [stream index, request number].
         """
         latest, self._unrelayed_acks = self._unrelayed_acks, {}
         for name, writers in latest.items():
@@ -143,7 +142,7 @@ class WorkloadController:
                 keys[node] = [stream, highest_number]
             for load_id in workload.ids:
                 with suppress(LinkError):  # the verdict reports unread pairs as a gap
-                    self._live.driver.link.request("acknowledged", eye=True, load=load_id, keys=keys)
+                    self._live.driver.link.request("acknowledged", monitor=True, load=load_id, keys=keys)
 
     @property
     def unstarted(self) -> bool:
@@ -240,7 +239,7 @@ class WorkloadController:
     def _start_streams(
         self, workload: RunningWorkload, nodes: tuple[str, ...], first_numbers: Mapping[str, int]
     ) -> None:
-        """Start one request stream for each of these nodes, in the monitor process (``eye``) of its host.
+        """Start one request stream for each of these nodes, in the monitor process of its host.
 
         ``first_numbers`` gives the number of the first request of each stream that continues an earlier one.
         Each start gets a new ID at the agents: the workload's name, then ``name/1``, ``name/2`` and so on.
@@ -253,7 +252,7 @@ class WorkloadController:
         workload.headers |= {node: requests.headers(workload.load, node) for node in nodes}
         self._live.driver.link.request(
             "load",
-            eye=True,
+            monitor=True,
             load=load_id,
             prefix=workload.prefix,
             every=workload.every,
@@ -281,7 +280,7 @@ class WorkloadController:
 
         Requests are numbered, and both streams switch at the same number, so that none is skipped or sent
         twice. It is the first request that is due at least ``HAND_OVER_S`` from now, which gives the agents
-        time to prepare. ``eye=True`` addresses their monitor processes.
+        time to prepare.
         """
         first_number = 0  # for a node that only serves reads
         if node in workload.senders:
@@ -289,7 +288,7 @@ class WorkloadController:
             first_number = workload.number(node, switch_at)
         first_numbers = {node: first_number}
         for load_id in workload.ids:
-            self._live.driver.link.request("hand_over", eye=True, load=load_id, of=first_numbers)
+            self._live.driver.link.request("hand_over", monitor=True, load=load_id, of=first_numbers)
         self._start_streams(workload, (node,), first_numbers)
 
     def _refresh_credentials(self) -> None:
@@ -334,7 +333,7 @@ class WorkloadController:
         # The linearizability check of a register orders operations across hosts, so it needs their clocks.
         if workload.load.register and event["event"] == "load":
             fields["clock"] = self._host_clock(event, workload.timeout)
-        relay(self._live.write, event["event"], t=self._live.clock.from_monotonic(event["at"]), **fields)
+        emit_raw(self._live.write, event["event"], t=self._live.clock.from_monotonic(event["at"]), **fields)
 
     def _collect_outcomes(
         self, workload: RunningWorkload, updates: Mapping[str, Any], *, needs_keys: bool
@@ -497,7 +496,7 @@ class WorkloadController:
         return results
 
     def _request(self, action: str, within_s: float, **fields: Any) -> Any:
-        """Send the request ``action`` to the agents' monitor processes (``eye=True``), and return the reply.
+        """Send the request ``action`` to the agents' monitor processes, and return the reply.
 
         ``within_s`` is the time that the request may need; the timeout is ``DRAIN_S`` longer. Events are
         processed during the wait, and once more afterwards, so that none that precedes the reply is left
@@ -505,7 +504,7 @@ class WorkloadController:
         """
         within_s += DRAIN_S
         reply = self._live.driver.link.request(
-            action, eye=True, within_s=within_s, meanwhile=self._poll, **fields
+            action, monitor=True, within_s=within_s, meanwhile=self._poll, **fields
         )
         self._live.process_events(0)
         return reply

@@ -6,9 +6,9 @@ from math import inf
 from typing import cast
 
 from runner.exporters.exporter import Event
-from runner.judge.state.occurrences import Interval, Occurrence, occurrence_of
 from runner.plan.control_trial import CLAIM
 from runner.records.events.run import StepEvent
+from runner.state.occurrences import Interval, Occurrence, occurrence_of
 
 SLACK_S = 0.001
 """The tolerance for rounded journal timestamps."""

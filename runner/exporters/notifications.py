@@ -12,7 +12,7 @@ from typing import Any
 from faults.name_lists import abbreviate
 from runner.exporters.active_faults import SLACK_S, ActiveFaults
 from runner.exporters.exporter import RUN_KEY, UNHEALTHY_NETWORK, Event
-from runner.judge.state.occurrences import Occurrence
+from runner.state.occurrences import Occurrence
 
 SHOWN_NODES = 10
 

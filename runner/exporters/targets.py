@@ -16,8 +16,7 @@ from faults.registry import Registry
 from runner.exporters.alertmanager_silences import alertmanager
 from runner.exporters.chat import mattermost, rocketchat, slack
 from runner.exporters.elasticsearch import SECRETS, Elasticsearch
-from runner.exporters.exporter import BadTarget as BadTarget
-from runner.exporters.exporter import Exporter
+from runner.exporters.exporter import BadTarget, Exporter
 from runner.exporters.http_client import parse_server_url
 from runner.exporters.json_lines import JsonLines
 from runner.exporters.otlp import otlp

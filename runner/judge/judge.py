@@ -9,10 +9,11 @@ from dataclasses import dataclass, field, replace
 from itertools import islice, product, takewhile
 from math import inf
 
-from runner.judge.claims.fault_verification import Proof, prove
-from runner.judge.claims.full_disks import with_unmet_disks
-from runner.judge.claims.optional_faults import required_proofs, untriggered
-from runner.judge.decision.view import View
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.logic import SEVERITY
+from runner.evidence.observed.block_interval import Interval
+from runner.evidence.observed.snapshot import Snapshot
 from runner.judge.excuses import doubts, forced_stops
 from runner.judge.excuses.host_stalls import HostStalls
 from runner.judge.excuses.run_excuses import RunExcuses
@@ -21,9 +22,6 @@ from runner.judge.figures.failover import Grace, failover, graces, missed_deadli
 from runner.judge.figures.peer_comparison import PeerComparisons
 from runner.judge.figures.propagation import propagation_stats
 from runner.judge.figures.workload_stats import workload_stats
-from runner.judge.findings.logic import SEVERITY
-from runner.judge.observed.block_interval import Interval
-from runner.judge.observed.snapshot import Snapshot
 from runner.judge.signals.expressions import (
     allows_no_grace,
     conjuncts,
@@ -35,18 +33,14 @@ from runner.judge.signals.expressions import (
 from runner.judge.signals.sample_results import Resolution
 from runner.judge.standard import shared_recoveries, standard_results
 from runner.judge.standard.omissions import unfinished_starts
+from runner.judge.standard.passive_checks import RecordedDamage, passive_checks
 from runner.judge.standard.standard_frames import StandardFrame, standard_frames
 from runner.judge.standard.switched_off import switched_off
-from runner.judge.standard.unchecked_damage import UncheckedDamage
-from runner.judge.state.history import History
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.node_timeline import BEFORE_S
-from runner.judge.state.occurrences import Event
 from runner.judge.verdict.causes import as_written
 from runner.judge.verdict.containers import container_failures, excused_incidents, unexcused
 from runner.judge.verdict.failure_context import with_context
 from runner.judge.verdict.hints import fatal_line_hint, slow_start_advice, wall_clock_hint, with_epoch_caveat
-from runner.judge.verdict.incidents import incidents, stop_verdicts, waived_writes
+from runner.judge.verdict.incidents import incidents, recorded_damage, stop_verdicts, waived_writes
 from runner.judge.verdict.outcome import caveats, conclude, gaps, remedies
 from runner.judge.verdict.query_failures import QueryFailures
 from runner.judge.windows.frame import Frame
@@ -56,7 +50,6 @@ from runner.judge.windows.window import Window
 from runner.judge.windows.window_bounds import as_checked, frames_of
 from runner.judge.windows.window_result import resolve
 from runner.plan.control_trial import control_expectations
-from runner.predicates.predicate import Answer
 from runner.records.checks import STANDARD
 from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
@@ -64,6 +57,13 @@ from runner.scenario.checks.standard_checks import RECOVERY, bind, standard_chec
 from runner.scenario.checks.windows import HOLD_S, within_and_hold
 from runner.scenario.model import All, Expectation, Scenario, That
 from runner.scenario.observers.layers import declarations
+from runner.state.history import History
+from runner.state.index import JournalIndex
+from runner.state.node_timeline import BEFORE_S
+from runner.state.occurrences import Event
+from runner.verification.fault_verification import Proof, prove
+from runner.verification.full_disks import with_unmet_disks
+from runner.verification.optional_faults import required_proofs, untriggered
 
 _CLOSING_EVENTS = frozenset(["sample", "missed", "audit", "heal", "anew", "end"])
 
@@ -126,7 +126,7 @@ def judge(
 
     The events are read more than once, so an iterator is buffered in memory. For a run in progress,
     ``unreported_s`` is the time at the journal's end in which a host stall may not have been reported yet.
-    ``stages=False`` saves the work of timing the recovery stages and failovers, which decide nothing.
+    ``stages=False`` saves the work of timing the recovery stages and failovers, and of the passive checks.
     ``only`` limits the verdict to some results, and ``only_recovery`` to the last standard recovery.
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
@@ -156,7 +156,7 @@ def judge(
     required = required_proofs(scenario, proofs)
     excuses = RunExcuses(index, required, HostStalls.of(index, unreported_s))
     checks = standard_checks(replace(scenario, standard=frozenset(STANDARD)))
-    looks_for_damage = scenario.format == 1 and stages and only is None
+    looks_for_damage = scenario.passive and stages and only is None
     history, cases, stop_conditions, peer_comparisons, damage = _evaluate_windows(
         scenario,
         journal,
@@ -191,6 +191,14 @@ def judge(
         proofs.keys() - required,
     )
     expectations = with_epoch_caveat(expectations, index, units.get("epoch"))
+    workloads, passive = workload_stats(index), passive_checks(scenario, index.header)
+    crashes_and_conflicts = incidents(index, history)
+    passive_failures = []
+    for check, window, result in damage.failures(passive, recorded_damage(crashes_and_conflicts, workloads)):
+        failure = _verdict(Case(window, window.expectation.name), window, result, index, proofs, units)
+        passive_failures.append((check, with_context(failure, window, scenario, index)))
+    expectations = standard_results.with_passive(expectations, passive_failures)
+    waivers = tuple(one for one in checks.waivers if one.check in scenario.standard | passive)
 
     if not any(one.verdict == "violated" for one in expectations):
         proofs = with_unmet_disks(proofs, index, history.memory)
@@ -203,9 +211,8 @@ def judge(
     outcome_inputs = index, expectations, required_faults, stop_condition_problems, unexcused(containers)
     verdict, exit_code, reasons = conclude(*outcome_inputs)
     header = index.header
-    workloads = workload_stats(index)
-    waived = waived_writes(workloads, applied.waivers, index)
-    recorded = (*incidents(index, history), *waived, *excused_incidents(containers))
+    waived = waived_writes(workloads, waivers, index)
+    recorded = (*crashes_and_conflicts, *waived, *excused_incidents(containers))
     dropped = () if index.zero is None else tuple(switched_off(scenario, index))
     lacking += (one for one in dropped if one.check == "serves")
     lacking += untriggered(proofs, required)
@@ -237,7 +244,7 @@ def judge(
         stops=tuple(stop_verdicts(index, scenario.network)),
         not_checked=(*standard_results.not_checked(scenario, applied, index, proofs), *lacking),
         switched_off=dropped,
-        waivers=applied.waivers,
+        waivers=waivers,
         node_count=sum(not node.helper for node in index.nodes),
         duration_s=index.observed_until,
         caveats=tuple(caveats(index, expectations)) if verdict == "held" else (),
@@ -280,7 +287,7 @@ def _evaluate_windows(
     only: Part | None,
     only_last: bool,
     unchecked: tuple[Expectation, ...],
-) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons, UncheckedDamage]:
+) -> tuple[History, list[Case], list[WatchedCondition], PeerComparisons, RecordedDamage]:
     """Evaluate all expectations, stop conditions and peer comparisons by replaying the journal.
 
     To tell a halt from a normal pause, a ``progress`` check must know how often blocks usually arrive. The
@@ -304,7 +311,7 @@ def _evaluate_windows(
         cases = cases if stages else [replace(case, stages={}, graces=[]) for case in cases]
         stop_conditions = list(conditions(scenario, index))
         peer_comparisons = PeerComparisons(history)
-        damage = UncheckedDamage(unchecked, scenario, index, proofs, excuses)
+        damage = RecordedDamage(unchecked, scenario, index, proofs, excuses)
         if only and only.excerpt:
             history.memory.late_intervals = only.intervals
             _replay(only.excerpt, history, peer_comparisons, cases, (), units)

@@ -21,7 +21,7 @@ another run has locked the network, and ``Missing`` if a node does not exist.
 agents, then check for leftovers and report them. Externally started processes keep running.
 
 **Runner crash or lost connection.** With an ``AgentLink`` over pipes to a child process, EOF terminates the
-agent and everything it started. With a ``Relay``, the agent is a daemon: the relay tries to reconnect, and
+agent and everything it started. With a ``ReconnectingLink``, the agent is a daemon: the link reconnects, and
 faults stay active until the lease expires, when the agent heals them. ``lease_s`` is the driver's default
 lease: short if EOF signals a crash, longer if the connection crosses a network.
 

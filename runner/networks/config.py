@@ -14,7 +14,6 @@ from pydantic import Field, ValidationError, WrapValidator, model_validator
 from faults.conditions.condition import OnLinks
 from faults.fields import NAME, Values, format_value, problem
 from runner.networks.description import Argument, Network, PortField, Ready, StopSettings
-from runner.networks.secret_fields import SecretFields as SecretFields
 
 Text = Annotated[Argument, Field(min_length=1)]
 NameField = Annotated[str, Field(pattern=f"^{NAME}$")]
@@ -155,19 +154,20 @@ class DiscoveredGroup(Values):
 class DriverKeys(Values):
     """A driver's keys in ``network`` and its static properties, available without importing the driver.
 
-    Fields must be optional; list required keys in ``needed``. The docstrings of a subclass and of its fields
-    become the driver's user documentation.
+    Fields must be optional; list required keys in ``required_keys``. The docstrings of a subclass and of
+    its fields become the driver's user documentation. A plug-in's own class variables and class methods must
+    begin with an underscore.
     """
 
-    needed: ClassVar[Mapping[str, str]] = {}
+    required_keys: ClassVar[Mapping[str, str]] = {}
     """Required key → its description."""
-    instead: ClassVar[Mapping[str, tuple[str, ...]]] = {}
+    alternative_keys: ClassVar[Mapping[str, tuple[str, ...]]] = {}
     """Required key → alternative keys, any of which can replace it."""
     groups: ClassVar[type[DiscoveredGroup] | None] = None
     """The group model of a driver with discovery; None selects ``runner.scenario.networks.groups``."""
     starts_nodes: ClassVar[bool] = False
     """Whether the driver starts nodes instead of attaching to existing ones."""
-    here: ClassVar[bool] = False
+    is_local: ClassVar[bool] = False
     """Whether its nodes are on this machine."""
     where: ClassVar[str] = "on this machine"
     """A phrase for messages that describes where trials run."""
@@ -180,7 +180,7 @@ class DriverKeys(Values):
     """Whether a supervisor may complete the ``restart`` of a node that the driver cannot start."""
 
     @classmethod
-    def unable(cls, network: Network, condition: OnLinks) -> Iterable[str]:
+    def unsupported_conditions(cls, network: Network, condition: OnLinks) -> Iterable[str]:
         """Describe the parts of a link condition that the driver cannot apply, without I/O.
 
         This is for drivers that delegate link faults to another tool. Seatrial's agents report their
@@ -193,7 +193,7 @@ class LocalSettings(DriverKeys):
     """``driver: local`` starts the nodes on this machine, each in its own network namespace."""
 
     starts_nodes = True
-    here = True
+    is_local = True
 
     needs: dict[str, Text] | None = None
     """Required programs, each with an installation hint: ``{etcd: sudo apt-get install etcd-server}``."""
@@ -202,4 +202,4 @@ class LocalSettings(DriverKeys):
 class AttachSettings(DriverKeys):
     """``driver: attach`` attaches to existing processes on this machine (see 'nodes')."""
 
-    here = True
+    is_local = True

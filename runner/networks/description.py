@@ -87,9 +87,10 @@ class StopSettings(Values):
     or the unit's ``TimeoutStopSec``; otherwise ``10s``. A unit's timeout can only be shortened.
     """
     clean_codes: Annotated[list[Annotated[int, Field(ge=0, le=255)]], Field(min_length=1)] | None = None
-    """Exit codes of a clean stop; any other is a crash. Death by signal n is 128 + n, so 143 for SIGTERM.
-    Default: 0, the code of the stop signal and a systemd unit's ``SuccessExitStatus``. Format 1 accepts other
-    codes too, with a caveat, unless they show a fatal signal or a panic.
+    """Exit codes of a clean stop; any other is a crash. Death by signal n is 128 + n, so 143 for SIGTERM. No
+    setting of a unit excuses a panic or a fatal signal. Default: 0, the code of the stop signal and a systemd
+    unit's ``SuccessExitStatus``. Format 1 accepts other codes too, with a caveat, unless they show a fatal
+    signal or a panic.
     """
 
     @field_validator("timeout")
@@ -382,8 +383,10 @@ class Network:
     """The absolute path of the file that defines the network."""
     seed: int = field(default=0, kw_only=True)
     """The run's seed, which determines a random topology; set by the engine."""
-    format: int = field(default=1, kw_only=True)
-    """The format of the run's scenario; set by the engine."""
+    upgrades_in_place: bool = field(default=False, kw_only=True)
+    """Whether an upgrade on Kubernetes changes the image of a node's pod, instead of replacing the pod."""
+    checks_stop_codes: bool = field(default=True, kw_only=True)
+    """Whether an unusual exit code in a graceful stop is a crash even without ``stop.clean_codes``."""
     deploy: Deploy | None = field(default=None, kw_only=True)
     """How each trial deploys the network; None if it exists already or the driver starts it."""
     disposable: bool = field(default=False, kw_only=True)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from faults.conditions.condition import OnLinks
 from faults.fault import NodeInfo
+from faults.fields import Values
 from faults.plugins import PluginError
 from faults.registry import Registry
 from runner.networks.base import Driver, describe_nodes
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 class DriverEntry(NamedTuple):
     """The import paths of a driver's two classes, each as ``module:class``."""
 
-    made_by: str
+    driver_class: str
     """The driver class, called with ``(network, folder=…)``; ``folder`` contains the scenario file."""
     keys: str
     """The ``config.DriverKeys`` subclass; separate so that parsing avoids the slow driver import."""
@@ -53,7 +54,30 @@ def _plugin_entry(name: str, entry: object) -> DriverEntry:
         raise PluginError(f"importing its classes raised {type(error).__name__}: {error}") from error
     if not (isinstance(keys_class, type) and issubclass(keys_class, DriverKeys)):
         raise PluginError(f"{entry.keys} must be a subclass of runner.networks.config.DriverKeys")
+    # A misnamed property would leave its default in place, and so drop the driver's restriction.
+    if unknown := sorted(_properties(keys_class) - _properties(DriverKeys)):
+        known = ", ".join(sorted(_properties(DriverKeys) - _properties(Values)))
+        raise PluginError(
+            f"{entry.keys} defines {', '.join(unknown)}, which Seatrial does not read: use one of {known}, "
+            "or begin a name of your own with an underscore"
+        )
     return entry
+
+
+def _properties(keys_class: type[Values]) -> set[str]:
+    """Return the names of the public class variables and class methods, apart from validators."""
+    decorators = keys_class.__pydantic_decorators__
+    methods = {
+        name
+        for base in keys_class.__mro__
+        for name, member in vars(base).items()
+        if isinstance(member, classmethod | staticmethod)
+    }
+    names = (methods | keys_class.__class_vars__) - {
+        *decorators.field_validators,
+        *decorators.model_validators,
+    }
+    return {name for name in names if not name.startswith("_")}
 
 
 DRIVERS = Registry("driver", _BUILTIN, _plugin_entry)
@@ -62,7 +86,7 @@ DRIVERS = Registry("driver", _BUILTIN, _plugin_entry)
 
 def driver_keys(name: str) -> type[DriverKeys]:
     """Return the class that defines a driver's ``network`` keys and static properties."""
-    cls: type[DriverKeys] = _import_object(_entry(name).keys)
+    cls: type[DriverKeys] = _import_object(DRIVERS[name].keys)
     return cls
 
 
@@ -96,14 +120,14 @@ def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...
     return nodes
 
 
-def foretell(network: Network) -> Sequence[str]:
+def planned_resources(network: Network) -> Sequence[str]:
     """Describe the resources that a run would create, apart from faults, without creating them.
 
     Most drivers create none. Raises NetworkError if the run would be rejected.
     """
     if network.deploy is not None:
         return [f"a fresh network from 'deploy.{network.deploy.kind}', and an agent on each of its hosts"]
-    hook = getattr(_class_of(network.driver), "foretell", None)
+    hook = getattr(_class_of(network.driver), "planned_resources", None)
     return [] if hook is None else list(hook(network))
 
 
@@ -137,9 +161,13 @@ def examine(name: str, place: Mapping[str, Any]) -> Iterator[Capability]:
         yield replace(hook(), needed=True)
 
 
-def unable(network: Network, condition: OnLinks) -> Sequence[str]:
+def unsupported_conditions(network: Network, condition: OnLinks) -> Sequence[str]:
     """Describe the parts of a link condition that the driver cannot apply, without I/O."""
-    return list(driver_keys(network.driver).unable(network, condition)) if network.driver in DRIVERS else []
+    return (
+        list(driver_keys(network.driver).unsupported_conditions(network, condition))
+        if network.driver in DRIVERS
+        else []
+    )
 
 
 def nodes_of(network: Network) -> Sequence[NodeInfo]:
@@ -152,14 +180,8 @@ def lease_of(network: Network) -> float:
     return float(_class_of(network.driver).lease_s)
 
 
-def _entry(name: str) -> DriverEntry:
-    """Return a driver's entry. The first release registered only ``module:class``, with no keys."""
-    entry: DriverEntry | str = DRIVERS[name]
-    return DriverEntry(entry, "runner.networks.config:AttachSettings") if isinstance(entry, str) else entry
-
-
 def _class_of(name: str) -> type[Any]:
-    cls: type[Any] = _import_object(_entry(name).made_by)
+    cls: type[Any] = _import_object(DRIVERS[name].driver_class)
     return cls
 
 

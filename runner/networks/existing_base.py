@@ -1,6 +1,6 @@
 """The base of drivers for existing networks, which attach to nodes and leave them running.
 
-Each host runs a daemon agent with a state directory (see ``state_directories``), reached through a relay that
+Each host runs a daemon agent with a state directory (see ``state_directories``), reached through a link that
 may disconnect. A subclass provides the transport to each host (``_ways``), each node's host (``_host_of``),
 and the selector by which the agent locates the node (``_find``).
 """
@@ -28,8 +28,8 @@ from runner.networks.agents import state_directories
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.host_requests import MAX_CONCURRENT_REQUESTS
 from runner.networks.agents.link import Link, LinkError, OnEvent
-from runner.networks.agents.relay import Pipe, Relay
-from runner.networks.agents.transports import AgentWay, leftovers
+from runner.networks.agents.reconnecting_link import Pipe, ReconnectingLink
+from runner.networks.agents.transports import AgentWay
 from runner.networks.base import (
     Held,
     Meanwhile,
@@ -61,7 +61,7 @@ class FoundDriver(abc.ABC):
         """The images of upgrades and of helper containers, reported together with the running programs."""
         self._base = Path(folder)
         self._complaints: Path
-        """The file that collects the stderr of agents and relays."""
+        """The file that collects the stderr of agents and stdio proxies."""
         self._run = ""
         self._directory = Path()
         """The run directory, which is ``$run``."""
@@ -106,7 +106,7 @@ class FoundDriver(abc.ABC):
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Connect to the agents and have them locate the nodes, without modifying the network."""
         (folder / "logs").mkdir(exist_ok=True)
-        self._complaints = folder.resolve() / "logs" / "agent.log"  # the stderr of agents and relays
+        self._complaints = folder.resolve() / "logs" / "agent.log"  # the stderr of agents and stdio proxies
         self._complaints.touch()
         self._lease_s, self._directory = lease_s, folder.resolve()
         self._run = f"{run}.{secrets.token_hex(3)}"  # a unique ID, as run names may repeat
@@ -195,7 +195,7 @@ class FoundDriver(abc.ABC):
             remaining, hosts_to_check = [], list(transports)
         self.link.close()
         for host in hosts_to_check:
-            remaining += leftovers(transports[host], max(HEALED_WITHIN_S, heal_deadline - time.monotonic()))
+            remaining += transports[host].left(max(HEALED_WITHIN_S, heal_deadline - time.monotonic()))
         return remaining
 
     def _send_bye(self, deadline: float) -> Mapping[str, Any]:
@@ -289,7 +289,7 @@ class FoundDriver(abc.ABC):
     # -- agent connections
 
     def _join(self, host: str, transport: AgentWay, lease_s: float) -> None:
-        """Connect to a host's agent through a reconnecting relay, and add the host to the fleet.
+        """Connect to a host's agent through a reconnecting link, and add the host to the fleet.
 
         The transport is kept in ``_reached``, so that ``close`` can clean up the host.
         """
@@ -298,7 +298,9 @@ class FoundDriver(abc.ABC):
         greeting = {"run": self._run, "owner": self._owner, "process": process}
 
         def connect(on_event: OnEvent) -> Link:
-            return Relay(host, lambda: self._pipe(transport), on_event, greeting=greeting, lease_s=lease_s)
+            return ReconnectingLink(
+                host, lambda: self._pipe(transport), on_event, greeting=greeting, lease_s=lease_s
+            )
 
         self.link.join(host, connect)
         self._reached[host] = transport

@@ -97,12 +97,16 @@ class Protocol(Values):
     volatile_finality: bool = False
     """Whether a killed node may resume from an older final block, and then regain the same blocks."""
     blocks: Literal["always", "on_demand"] | None = None
-    """Whether the chain grows without transactions. Default: as the steady state shows."""
+    """With ``always``, the chain is never idle, and must report every fact that is not ``optional``. With
+    ``on_demand``, it grows only with writes, and is idle after 5 s. Default: as the steady state shows.
+    """
     optional: NamesField = ()
-    """The facts that some chains do not report."""
+    """The facts that some chains do not report. Seatrial does not wait for them."""
     fatal: Annotated[list[Annotated[str, AfterValidator(_expression)]], BeforeValidator(as_list)] = Field(
         default_factory=list
     )
     """Regular expressions for the log lines after which a node is broken, even if its process lives on."""
     waive: WaiversField = Field(default_factory=list)
+    """Waivers for the whole protocol. For example, Spacemesh may revert layers."""
     skip: Skips = Field(default_factory=dict)
+    """The scenarios of the standard gate that the protocol cannot survive, each with a reason."""

@@ -78,7 +78,7 @@ def unready(
 
 
 def _listening(driver: Driver, names: list[str]) -> Mapping[str, list[int]]:
-    return dict(driver.link.request("sockets", eye=True, nodes=names)["listening"])
+    return dict(driver.link.request("sockets", monitor=True, nodes=names)["listening"])
 
 
 def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path) -> dict[str, str]:
@@ -108,8 +108,7 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
             queries.append(query)
         except (TlsUnavailable, UnknownVariable) as error:  # the node may still write its certificate
             failures[name] = str(error)
-    # The agents' monitor processes (``eye``) send the HTTP requests.
-    responses = driver.link.request("fetch", eye=True, gets=queries, timeout=1.0) if queries else {}
+    responses = driver.link.request("fetch", monitor=True, gets=queries, timeout=1.0) if queries else {}
     for name, response in responses.items():
         if not 200 <= response["status"] < 400:
             failures[name] = response["why"] if response.get("why", "").startswith("TLS: ") else ""
@@ -149,8 +148,7 @@ def _logs(driver: Driver, names: list[str], text: str, log_offsets: Mapping[str,
         return {}
     start_offsets = {name: log_offsets[name] for name in files if name in log_offsets}
     fields: dict[str, Any] = {"files": files, "text": text, "from": start_offsets}
-    # ``eye`` addresses the agents' monitor processes.
-    reply = driver.link.request("logged", eye=True, within_s=READ_WITHIN_S, **fields)
+    reply = driver.link.request("logged", monitor=True, within_s=READ_WITHIN_S, **fields)
     logs: Mapping[str, Any] = reply["nodes"]
     return logs
 
@@ -194,8 +192,7 @@ def _error_line(driver: Driver, name: str) -> str:
     """Return the fatal error in a node's log or, if there is none, its last line."""
     if (log := driver.log_of(name)) is None:
         return ""
-    # ``eye`` addresses the agent's monitor process.
-    reply = driver.link.request("crash_line", eye=True, within_s=READ_WITHIN_S, node=name, file=str(log))
+    reply = driver.link.request("crash_line", monitor=True, within_s=READ_WITHIN_S, node=name, file=str(log))
     return str(reply["text"] or reply.get("last_words", ""))
 
 

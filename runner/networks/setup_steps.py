@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from faults.agent.data_folder import copy
+from faults.agent.disks.data_folder import copy
 from faults.fields import Targets, has_selector
 from runner.networks import command_variables, node_secrets
 from runner.networks.agents.fleet import Fleet

@@ -20,7 +20,7 @@ from ipaddress import ip_address, ip_network
 from pathlib import Path, PurePosixPath
 from typing import Any
 
-from faults.agent.monitor.node_registry import is_address
+from faults.agent.worker.node_registry import is_address
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents import deployment, state_directories
@@ -103,8 +103,8 @@ class SshDriver(AttachDriver):
                 )
 
     @staticmethod
-    def foretell(network: Network) -> Iterator[str]:
-        """Describe the agents that a run would start; see ``drivers.foretell``."""
+    def planned_resources(network: Network) -> Iterator[str]:
+        """Describe the agents that a run would start; see ``drivers.planned_resources``."""
         hosts = sorted({host for group in network.groups for host in group.hosts})
         yield f"an agent over ssh, as root, on each of {', '.join(hosts)}"
 

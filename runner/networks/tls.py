@@ -43,7 +43,8 @@ class TlsFields(Values):
     ``server_name`` can use node variables: ``cert: certs/$name.pem``.
 
     The minimum version is TLS 1.2. PEM text in the scenario is rejected. After a failed handshake, queries
-    read the files again.
+    read the files again. The private key is sent to the nodes' hosts, stays in memory there, and never enters
+    the run directory. A failed handshake counts as no response.
     """
 
     ca: PemField | None = None
@@ -85,8 +86,8 @@ def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict
 
     ``put`` expands a node's variables. The lines of a private key are registered for redaction.
     """
-    from faults.agent.monitor.queries.tls import read_tls
-    from faults.agent.reply import Refused
+    from faults.agent.protocol.reply import Refused
+    from faults.agent.queries.tls import read_tls
 
     settings: dict[str, Any] = {"verify": tls.verify, "server_name": put(tls.server_name or "")}
     for name in ("ca", "cert", "key"):

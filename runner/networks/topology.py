@@ -39,6 +39,9 @@ class Topology(Values):
     If the vertices are not node names, there must be one per node. Numbers, and the IDs ``n0``, ``n1`` and so
     on, are assigned in ascending order; other labels in order of appearance. The edges are copied into the
     stored scenario, so ``judge`` and ``replay`` do not need the file.
+
+    An ambiguous file is refused. In the line ``0 1 2``, the last number could be a weight or a neighbour: add
+    the header ``source target weight``, or write ``0: 1, 2``.
     """
 
     shape: TopologyShape | None = None

@@ -78,8 +78,8 @@ def read(
 ) -> Reading:
     """Extract facts from a document, omitting those that are missing, null or unreadable.
 
-    ``facts`` maps names to definitions, and ``asked`` is the queried height. The reading's ``why`` has the
-    first problem. ``sources`` has the node's names for the values, where the definitions do not show them.
+    ``facts`` maps names to definitions, and ``asked`` is the queried height. The reading's ``problem`` is the
+    first one found. ``sources`` has the node's names for the values, where the definitions do not show them.
     """
     extracted = _ExtractedFacts()
     for name, definition in facts.items():
@@ -89,17 +89,17 @@ def read(
             else:
                 _extract(extracted, name, definition, document, asked)
         except InvalidValue as error:
-            extracted.why = extracted.why or f"{name} {error}"
+            extracted.problem = extracted.problem or f"{name} {error}"
     # Explain a response that gave nothing at all: no fact, error, clock time or start of an age.
-    gave_something = extracted.facts or extracted.why or extracted.wall_s is not None or extracted.since
+    gave_something = extracted.facts or extracted.problem or extracted.wall_s is not None or extracted.since
     if facts and not gave_something:
-        extracted.why = _no_facts_message(document, facts)
+        extracted.problem = _no_facts_message(document, facts)
     return Reading(
         extracted.facts,
         extracted.points,
         extracted.wall_s,
         extracted.since,
-        extracted.why,
+        extracted.problem,
         blockless=extracted.blockless,
     )
 
@@ -132,7 +132,7 @@ class _ExtractedFacts:
         """The node's clock, if the response has it."""
         self.since: dict[str, float] = {}
         """``…_age`` fact → the time from which the age counts."""
-        self.why = ""
+        self.problem = ""
         """The first problem with the response."""
         self.blockless: tuple[str, ...] = ()
 

@@ -85,7 +85,7 @@ def accepting_errors(observer: Observer, facts: Mapping[str, Any]) -> Observer:
         except InvalidResponse as error:
             if not of_status:
                 raise
-            document, reading = body.strip(), Reading({}, why=str(error), error=str(error))
+            document, reading = body.strip(), Reading({}, problem=str(error), error=str(error))
         else:
             failure = {"message": f"status {status}"} if status >= 300 else None
             reading = read_document(document, observer.name, others, None, error=failure)
@@ -139,7 +139,7 @@ def _error_reading(error: Any, method: str) -> Reading:
     fields = error if isinstance(error, dict) else {"message": error}
     code = f" {fields['code']}" if isinstance(fields.get("code"), int) else ""
     message = str(fields.get("message", ""))[:200]
-    return Reading({}, why=f"{method} returned error{code}: {message}", error=message or "error")
+    return Reading({}, problem=f"{method} returned error{code}: {message}", error=message or "error")
 
 
 def read_document(
@@ -167,10 +167,10 @@ def read_document(
     }
     reading = mapped.read(answer, readable_facts, asked)
     error_reading = _error_reading(error, source)
-    were_all_facts_read = len(readable_facts) == len(facts) and not reading.why
+    were_all_facts_read = len(readable_facts) == len(facts) and not reading.problem
     if were_all_facts_read:  # the error did no harm, so it is not reported
         return reading
-    return replace(reading, why=error_reading.why, error=error_reading.error)
+    return replace(reading, problem=error_reading.problem, error=error_reading.error)
 
 
 def _embedded_error(response: Any) -> Any:

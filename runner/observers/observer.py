@@ -38,15 +38,15 @@ class Reading:
 
     ``facts`` maps each fact to a number, boolean, string or point ``[height, hash]``. ``points`` maps facts
     to recent points, oldest first. ``wall_s`` is the node's own clock at the time of the response, if
-    reported. ``since`` maps age facts to the Unix time, in seconds, from which they count. ``why`` explains
-    missing facts.
+    reported. ``since`` maps age facts to the Unix time, in seconds, from which they count. ``problem``
+    explains missing facts.
     """
 
     facts: Facts
     points: Mapping[str, list[list[Any]]] = field(default_factory=dict)
     wall_s: float | None = None
     since: Mapping[str, float] = field(default_factory=dict)
-    why: str = ""
+    problem: str = ""
     error: str = ""
     """The message of an error that the response carried."""
     blockless: tuple[str, ...] = ()
@@ -101,7 +101,9 @@ class Observer:
             if self.timestamps:
                 parsed = _with_timestamps(parsed, self.timestamps)
             if before is None or (
-                parsed.facts != before.facts or parsed.points != before.points or parsed.why != before.why
+                parsed.facts != before.facts
+                or parsed.points != before.points
+                or parsed.problem != before.problem
             ):
                 return _bounded_reading(parsed)
             # The facts are unchanged and already bounded. Take only the node's clock (``wall_s``), the times
@@ -111,7 +113,7 @@ class Observer:
                 before.points,
                 _bounded_wall_s(parsed),
                 parsed.since,
-                before.why,
+                before.problem,
                 parsed.error,
                 parsed.blockless,
             )
@@ -123,33 +125,33 @@ class Observer:
 
 def _with_numbers(reading: Reading, names: tuple[str, ...]) -> Reading:
     """Convert the facts ``names`` from text with thousands separators. Drop those that are other text."""
-    facts, why = dict(reading.facts), reading.why
+    facts, problem = dict(reading.facts), reading.problem
     for name in names:
         if isinstance(text := facts.get(name), str):
             facts[name] = to_scalar(ungrouped(text))
             if isinstance(facts[name], str):
                 del facts[name]
-                why = why or f"{name} is not a number with thousands separators: {text[:40]!r}"
-    return replace(reading, facts=facts, why=why)
+                problem = problem or f"{name} is not a number with thousands separators: {text[:40]!r}"
+    return replace(reading, facts=facts, problem=problem)
 
 
 def _with_timestamps(reading: Reading, names: tuple[str, ...]) -> Reading:
-    facts, since, why = dict(reading.facts), dict(reading.since), reading.why
+    facts, since, problem = dict(reading.facts), dict(reading.since), reading.problem
     for name in filter(facts.__contains__, names):
         value = facts.pop(name)
         if type(value) in _NUMBERS and (timestamp := parse_timestamp(value)):
             since[name] = timestamp
         else:
-            why = why or f"{name} is not a Unix time: {str(value)[:40]!r}"
-    return replace(reading, facts=facts, since=since, why=why)
+            problem = problem or f"{name} is not a Unix time: {str(value)[:40]!r}"
+    return replace(reading, facts=facts, since=since, problem=problem)
 
 
 def _bounded_reading(reading: Reading) -> Reading:
     """Limit the size of a reading's facts and of its points, the recent (height, hash) pairs of a fact.
 
-    An invalid fact is dropped. The reading's ``why`` then gives the reason, unless it already has one.
+    An invalid fact is dropped. The reading's ``problem`` then gives the reason, unless it already has one.
     """
-    facts, points, why = {}, {}, reading.why
+    facts, points, problem = {}, {}, reading.problem
     for name, value in reading.facts.items():
         try:
             # Peer lists and IDs have their own length limit, so they are not truncated.
@@ -158,7 +160,7 @@ def _bounded_reading(reading: Reading) -> Reading:
                 points[name] = _bounded_points(reading.points[name])
         except InvalidResponse as error:
             facts.pop(name, None)
-            why = why or f"{name} is {error}"
+            problem = problem or f"{name} is {error}"
     # Recent points can be reported without a current value of their fact.
     for name in reading.points.keys() - reading.facts.keys():
         points[name] = _bounded_points(reading.points[name])
@@ -167,7 +169,7 @@ def _bounded_reading(reading: Reading) -> Reading:
         points,
         wall_s=_bounded_wall_s(reading),
         since=reading.since,
-        why=why[:MAX_TEXT_LENGTH],
+        problem=problem[:MAX_TEXT_LENGTH],
         error=reading.error,
         blockless=reading.blockless,
     )

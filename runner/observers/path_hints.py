@@ -50,7 +50,7 @@ def explain_missing(document: Any, name: str, definition: Any, height: int | Non
             nested_paths = [candidate for candidate in candidates if candidate.startswith(f"{path}.")]
             return f"'{path}' is a mapping, not a single value", nearest(name, nested_paths)
     # Every path has a value, so return the reason why the value could not be converted.
-    return facts.read(document, {name: definition}, height).why, ""
+    return facts.read(document, {name: definition}, height).problem, ""
 
 
 def _needs_collection(name: str, definition: Any) -> bool:

@@ -280,10 +280,14 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
                 document[fact] = value
             problem = problem or fact_problem
         if not document:
-            return Reading({}, why=problem or f"the metrics endpoint has no series {', '.join(names)}"[:200])
+            return Reading(
+                {}, problem=problem or f"the metrics endpoint has no series {', '.join(names)}"[:200]
+            )
         # Read the values like those of a JSON response in which each fact's path is its name.
         reading = read_facts(document, {fact: fact for fact in facts}, sources=sources)
-        return Reading(reading.facts, wall_s=reading.wall_s, since=reading.since, why=problem or reading.why)
+        return Reading(
+            reading.facts, wall_s=reading.wall_s, since=reading.since, problem=problem or reading.problem
+        )
 
     absent_names = [name for fact, (name, _, _) in parsed_selectors.items() if fact in {*absences, *defaults}]
     keep = _line_prefixes(names, absent_names, selector_texts=facts.values())

@@ -18,7 +18,7 @@ from runner.plan.model import Plan, PlannedOccurrence
 from runner.scenario import Problem, load
 from runner.scenario.checks.standard_checks import bind
 from runner.scenario.model import Limits, Scenario, Step
-from runner.scenario.validation import RESOLVED, STANDARD
+from runner.scenario.resolved_keys import RESOLVED, STANDARD
 
 
 class InvalidStep(ValueError):
@@ -106,7 +106,7 @@ def with_expectations(
 def with_only(scenario: Scenario, expect: Sequence[Any]) -> Scenario:
     """Return the scenario with no other checks than these expectations. Raises InvalidStep."""
     document = {**scenario.resolved, "abort": [], "expect": list(expect)}
-    if scenario.standard:
+    if scenario.standard or scenario.passive:
         document[RESOLVED] = {**scenario.resolved[RESOLVED], STANDARD: []}
     return bind(load_document(document, "the expectation"), scenario.derived)
 

@@ -24,7 +24,7 @@ from runner.plan.model import NextDraw, OccurrenceIndex, Plan, PlanError, Planne
 from runner.plan.step_targets import StepTargets
 from runner.plan.validate import errors, size_limits, warnings
 from runner.scenario.model import Scenario, Spread, Step
-from runner.scenario.validation import RESOLVED, SEED_NAMES
+from runner.scenario.resolved_keys import RESOLVED, SEED_NAMES
 
 __all__ = [
     "PlanError",

@@ -10,7 +10,6 @@ import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import redirect_stdout
 from copy import deepcopy
-from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from pydantic import PydanticUndefinedAnnotation, PydanticUserError, model_validator
@@ -18,19 +17,19 @@ from pydantic import PydanticUndefinedAnnotation, PydanticUserError, model_valid
 from faults.bounds import format_fact
 from faults.fields import Targets
 from faults.plugins import PluginError
-from runner.judge.decision import observations, time_alignment
-from runner.judge.decision.targets import refuse_pick
-from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed, observed
-from runner.judge.findings.share import grouped
+from runner.evidence.decision import observations, time_alignment
+from runner.evidence.decision.targets import refuse_pick
+from runner.evidence.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed, observed
+from runner.evidence.findings.share import grouped
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Predicate
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 CheckResult = bool | tuple[bool, str]
 """Whether the condition is met, optionally with a description for the verdict."""
-_OWN = ("name", "short", "idle", "judge", "declared_facts", "validate_custom", "report_chart")
+_OWN = ("name", "short", "declared_facts", "validate_custom", "report_chart")
 _RESERVED = [name for name in vars(Predicate) if not name.startswith(("_", "model_")) and name not in _OWN]
 """The hooks of ``Predicate`` that change how a result is derived."""
 _MAX_TEXT = 300
@@ -219,11 +218,3 @@ def _call(check: Callable[[Any], object], facts: Mapping[str, Any]) -> tuple[boo
     if type(met).__name__ not in ("bool", "bool_") or not isinstance(text, str):  # by name, to accept NumPy's
         raise PluginError(f"returned {result!r:.60} instead of True or False")
     return bool(met), text[:_MAX_TEXT]
-
-
-@cache
-def uses_judge(cls: type[Predicate]) -> bool:
-    """Return whether a class overrides ``judge``, as in the first releases, instead of ``examine``."""
-    # The most derived class that defines either method decides.
-    defining_class = next(base for base in cls.__mro__ if "judge" in vars(base) or "examine" in vars(base))
-    return "examine" not in vars(defining_class) and not issubclass(cls, NodeCheck | NetworkCheck)

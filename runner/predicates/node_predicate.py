@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Self
 from pydantic import Field, model_validator
 
 from faults.fields import Targets
-from runner.judge.decision.targets import refuse_pick
-from runner.judge.findings.share import ShareField, parse_share
+from runner.evidence.decision.targets import refuse_pick
+from runner.evidence.findings.share import ShareField, parse_share
 from runner.predicates.predicate import Predicate
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 FactField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
 

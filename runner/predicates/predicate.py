@@ -14,13 +14,11 @@ from pydantic import model_validator
 from faults.fields import Values
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
-from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence
-from runner.judge.findings.finding import Answer as Answer
-from runner.judge.findings.finding import Finding as Finding
+from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
-    from runner.judge.observed.fact_history import FactHistory
+    from runner.evidence.decision.view import View
+    from runner.evidence.observed.fact_history import FactHistory
     from runner.records.progress_limit import ProgressLimit
     from runner.records.standard_checks import NotChecked
 
@@ -83,24 +81,10 @@ class Predicate(Values):
     """For the blind-spot analysis: what it notices, beyond what its facts and needs imply."""
     report_chart: ClassVar[Literal["fact", "log", "degree"]] = "fact"
     """The chart that shows a violation in the report."""
-    idle: ClassVar[frozenset[Answer]] = frozenset({Answer.VIOLATED})
-    """The released form of ``Needs.when_idle``: the results that nodes produce by doing nothing."""
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence at the view's instant. Several pieces of evidence must all hold."""
         raise NotImplementedError(self.name)
-
-    def judge(self, view: View) -> Finding:
-        """Return the result. Predicates of early releases override this instead of ``examine``."""
-        from runner.judge.decision import soundness
-        from runner.judge.findings import logic
-
-        # Such a predicate gets a wrapper around the view, and may pass it to ``super().judge``. Unwrap it.
-        view = getattr(view, "_view", view)
-        evidence = self.examine(view)
-        # ``examine`` returns one piece of evidence or several. An empty sequence counts as one empty piece.
-        parts = [evidence] if isinstance(evidence, Evidence) else evidence or [Evidence()]
-        return logic.conjunction([soundness.decide(part, view, self.needs()) for part in parts])
 
     def needs(self) -> Needs:
         """Declare what must be observed at a node before this predicate's result for it can be trusted.
@@ -115,10 +99,7 @@ class Predicate(Values):
         facts = tuple(fields[name] for name in ("fact", "per") if fields.get(name))
         if facts and self.cumulative:
             return Needs(facts, kind="history", when_idle="neither")
-        idle_results = type(self).idle
-        if Answer.HELD in idle_results:
-            return Needs(facts, kind="current", when_idle="holds")
-        return Needs(facts, kind="current", when_idle="fails" if idle_results else "neither")
+        return Needs(facts, kind="current", when_idle="fails")
 
     def declared_facts(self) -> tuple[str, ...]:
         """Return the facts that an observer must provide, although no field names them."""
@@ -215,6 +196,8 @@ class Predicate(Values):
         """
         super().__init_subclass__(**rest)
         if name:
+            if hasattr(cls, "judge"):  # ignoring it could turn its failures into passes
+                raise TypeError(f"predicate {name!r} defines 'judge', which is never called: {_NOT_CUSTOM}")
             if name in _names and _names[name].__module__ != cls.__module__:
                 raise TypeError(f"duplicate predicate name {name!r}")
             cls.name, cls.short = name, short

@@ -1,4 +1,9 @@
-"""The predicate that checks the result of a Chaos Toolkit probe against its tolerance."""
+"""The predicate that checks the result of a Chaos Toolkit probe against its tolerance.
+
+The latest result of a call that started inside the window counts. Before the first, a sample counts only if
+another predicate is violated in it. If the next call is overdue, the probe is unknown from the start of that
+call, whatever it returns.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +16,12 @@ from pydantic import Field
 
 from faults.chaostoolkit_fields import ActivityFields, key_of
 from faults.probe_tolerance import ToleranceField
-from runner.judge.findings.evidence import Coverage, Evidence, Gap
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap
 from runner.predicates.predicate import Predicate
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
-    from runner.judge.observed.fact_history import Reply
+    from runner.evidence.decision.view import View
+    from runner.evidence.observed.fact_history import Reply
 
 EVERY_S = 1.0
 """The maximum delay between a probe's response and its next call."""
@@ -62,7 +67,7 @@ class Probe(Predicate, ActivityFields, name="probe"):
         probe failed with an error.
         """
         name, now = self.activity["name"], view.now.t
-        from runner.judge.observed.fact_history import (
+        from runner.evidence.observed.fact_history import (
             Replies,  # slow to import, and the parser does not need it
         )
 

@@ -34,13 +34,21 @@ class BlindSpot:
     """A defect that would not have violated the run, if it occurred in ``period``.
 
     ``period`` is ``during STEP``, ``after STEP`` or ``always``.
+
+    A period has a blind spot if the defect could last for all of it unnoticed, or if its checks end long
+    before it does. A lasting defect needs 3.5 s to show; a halt, stuck node or fork needs at least 4.5 s.
+    Shorter periods count only if they add up. The analysis does not cover helpers, stopped nodes, the time
+    before the first fault, or lasting defects other than ``silence`` at nodes without a quorum. A node whose
+    first query is a ``command`` cannot show ``silence``.
     """
 
     defect: Defect
     period: str
     remedy: str
     cause: Literal["unchecked", "unobserved", "stalled"] = "unchecked"
-    """Whether no expectation checks for the defect, it would not show in the journal, or stalls excuse it."""
+    """Whether no expectation checks for the defect, it would not show in the journal, or stalls excuse it.
+    After ``stalled``, a gate's ``covers`` needs another held trial of the scenario.
+    """
     nodes: tuple[str, ...] = ()
     """The nodes at which the defect would be missed; empty for all."""
 

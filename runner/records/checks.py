@@ -54,7 +54,10 @@ class Check:
     when: Literal["recovery", "always", "explicit"]
     """``recovery``: before the faults and after each. ``explicit``: only where ``expect`` has it."""
     module: str = ""
-    """The module of ``runner.scenario.standard`` whose function ``name`` yields the conditions."""
+    """The module of ``runner.scenario.standard`` whose function ``name`` yields the conditions.
+
+    The reference prints that function's docstring, from its second paragraph on.
+    """
     result: str = ""
     """The name of its result in a verdict, if it applies ``always``."""
     subject: str = ""
@@ -62,6 +65,7 @@ class Check:
     words: Mapping[str, Words] = field(default_factory=dict)
     """By the condition's fact; the empty key is for a condition without one, and ``*`` for any."""
     about: str = ""
+    """The condition, for the manual. Links here and in ``needs`` are relative to ``docs/``."""
     needs: str = "nothing"
     lacks: str = ""
     """Why it is not checked if the network file provides nothing for it."""
@@ -113,7 +117,7 @@ _ROWS = (
         },
         about="The nodes agree on `head`, `state` and `finalized`, and on every other fact that pairs a "
         "height with a hash. Nodes that report no such `head` must agree on `height`.",
-        needs="those [facts](observing.md#facts)",
+        needs="these [facts](observing.md#facts)",
         lacks="no node reports 'head', 'height' or another point",
         waivable_by=("steps", "nodes", "fact"),
     ),
@@ -126,7 +130,7 @@ _ROWS = (
             "finalized": Words("finality", "new finalized blocks at every node"),
         },
         about="`height` and `finalized` rise at every node.",
-        needs="those facts",
+        needs="one of these facts",
         lacks="no node reports 'height' or 'finalized'",
         waivable_by=("steps", "nodes", "fact"),
     ),
@@ -159,7 +163,7 @@ _ROWS = (
         module="nodes",
         result="no crash",
         words={"": Words("no crash", "no node exits unexpectedly or panics")},
-        about="No node or helper exits unexpectedly, or logs a [panic or a dead thread](#panics).",
+        about="No node or helper exits unexpectedly, or logs a panic or a dead thread.",
         damage=Damage("crash", "a crash", 8),
         forbids_event=True,
     ),
@@ -169,7 +173,7 @@ _ROWS = (
         result="no crash",
         subject="graceful stops",
         about="Each version stops cleanly.",
-        needs="a [graceful stop](#the-final-stop) of each version",
+        needs="a graceful stop of each version",
     ),
     Check(
         "no_conflict",
@@ -198,7 +202,7 @@ _ROWS = (
             "height": Words("no rollback", "the height never falls"),
         },
         about="No node takes back a final block.",
-        needs="`finalized`, or else a `height` that the [preset](#presets) declares durable",
+        needs="`finalized`, or else a `height` that the preset declares durable",
         lacks="no node reports 'finalized'",
         damage=Damage("rollback", "a rollback", 3),
         waivable_by=("steps", "nodes", "fact"),
@@ -213,7 +217,7 @@ _ROWS = (
         result="no lost chain",
         subject="durability",
         words={"": Words("no lost chain", "the chain survives a restart of all nodes")},
-        about="The chain [survives a restart of all nodes](#chains-without-finality).",
+        about="The chain survives a restart of all nodes.",
         needs="`height`, where `never_back` does not apply",
         damage=Damage("lost_chain", "a lost chain", 1),
         waivable_by=("steps",),
@@ -314,7 +318,7 @@ _ROWS = (
         words=dict.fromkeys(
             ("", "height", "finalized"), Words("quorum available", "a healthy quorum keeps working")
         ),
-        about="During a fault, a healthy quorum works within the [failover limit](#the-failover-limit).",
+        about="During a fault, a healthy quorum works within the failover limit.",
         needs="a `quorum` from the network or its preset, and a rising fact or a workload",
         waivable_by=("steps",),
     ),

@@ -12,7 +12,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
-from typing import IO
+from typing import IO, TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from lzma import LZMAFile
 
 XZ_SUFFIX = ".xz"
 PRESET = 0
@@ -51,7 +54,7 @@ def open_content(file: Path) -> Iterator[IO[bytes]]:
 
 
 @contextmanager
-def decompressed(stream: IO[bytes]) -> Iterator[IO[bytes]]:
+def decompressed(stream: IO[bytes]) -> Iterator[LZMAFile]:
     """Decompress an open xz stream. Raises CorruptFileError."""
     lzma = _lzma()
     try:

@@ -7,7 +7,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from faults.agent.private_folders import BARRIER, PRIVATE
+from faults.agent.host.private_folders import BARRIER, PRIVATE
 
 
 def make_private(folder: Path, *, holds_runs: bool = False) -> None:

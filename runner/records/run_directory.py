@@ -133,10 +133,6 @@ class RunDirectory:
         """Write the verdict atomically."""
         self.write(self.verdict, verdict.to_text())
 
-    def write_junit(self, text: str) -> None:
-        """Write the JUnit document."""
-        self.write(self.junit, text)
-
     def write(self, path: Path, text: str) -> None:
         """Write a file atomically, by renaming a temporary file. Raises DirectoryError."""
         temporary = path.with_name(f".{path.name}.{os.getpid()}")

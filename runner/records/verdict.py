@@ -11,6 +11,7 @@ from typing import Any, Literal
 from runner.records.blind_spots import AnalysisStatus, BlindSpot, CaughtDefect, Incident
 from runner.records.cause import Cause
 from runner.records.containers import ContainerFailure
+from runner.records.migration.verdicts import rename_workload_keys
 from runner.records.peer_comparison import PeerComparison
 from runner.records.progress_limit import ProgressLimit
 from runner.records.propagation import Propagation
@@ -21,8 +22,6 @@ SCHEMA = 0
 
 Outcome = Literal["held", "violated", "inconclusive"]
 ExpectationResult = Literal["held", "violated", "unknown"]
-WORKLOAD_KEYS = {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}
-"""Documented key of a workload's results → its older name. Both are written."""
 
 _RECORDS = {
     "incidents": Incident,
@@ -247,7 +246,7 @@ class WorkloadVerdict:
     acknowledged: int
     refused: int
     unknown: int
-    whys: Mapping[str, int] = field(default_factory=dict)
+    failure_reasons: Mapping[str, int] = field(default_factory=dict)
     """Counts of refused and unanswered requests, by reason."""
     outage: ClientOutage | None = None
     """The longest time without any acknowledgement."""
@@ -259,8 +258,9 @@ class WorkloadVerdict:
     """
     lost: int | None = None
     """The number of lost writes, or None if unknown."""
-    doubled: int | None = None
-    astray: tuple[Anomaly, ...] = ()
+    duplicated: int | None = None
+    """The number of duplicated writes, or None if unknown."""
+    anomalies: tuple[Anomaly, ...] = ()
     """The first lost writes or, if none were lost, the first duplicated writes."""
     late_s: float = 0.0
     """The load generator's maximum lag behind its schedule."""
@@ -357,8 +357,6 @@ class Verdict:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _plain(self)
         for workload in plain["workload"].values():
-            # Each renamed key is written under both its names.
-            workload.update({key: workload[old_key] for key, old_key in WORKLOAD_KEYS.items()})
             _drop_if_empty(workload, "unserved", "lost_is_minimum", "interval_s", "is_register", "dropped")
             for outage in (workload["outage"], workload["node_outage"]):
                 if outage:
@@ -397,7 +395,7 @@ class Verdict:
             schema = data.get("schema") if isinstance(data, Mapping) else None
             raise VerdictError(f"not a verdict of schema {SCHEMA} (schema: {schema})")
         try:
-            fields = _known_fields(cls, data)
+            fields = _known_fields(cls, rename_workload_keys(data))
             for key in ("reasons", "gaps", "remedies", "plugins", "caveats"):
                 fields[key] = tuple(fields.get(key, ()))
             fields["expectations"] = tuple(map(_expectation, fields.get("expectations", ())))
@@ -460,15 +458,8 @@ def _fault(data: Mapping[str, Any]) -> FaultVerdict:
 
 
 def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
-    """Build a workload's verdict from plain data.
-
-    Some keys have two names in ``verdict.json``, such as ``anomalies`` and the older ``astray``. Both are
-    accepted. The dataclass uses the older names.
-    """
+    """Build a workload's verdict from plain data."""
     fields = _known_fields(WorkloadVerdict, data)
-    for new_key, old_key in WORKLOAD_KEYS.items():
-        if new_key in data and old_key not in data:
-            fields[old_key] = data[new_key]
     for key in ("outage", "node_outage"):
         if fields.get(key):
             fields[key] = ClientOutage(**_known_fields(ClientOutage, fields[key]))
@@ -477,8 +468,8 @@ def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
     }
     fields["unserved"] = tuple(fields.get("unserved", ()))
     # An anomaly is a lost or duplicated write. Its list of affected nodes (``at``) becomes a tuple.
-    anomalies = [_known_fields(Anomaly, a) for a in fields.get("astray", ())]
-    fields["astray"] = tuple(Anomaly(**{**a, "at": tuple(a["at"])}) for a in anomalies)
+    anomalies = [_known_fields(Anomaly, a) for a in fields.get("anomalies", ())]
+    fields["anomalies"] = tuple(Anomaly(**{**a, "at": tuple(a["at"])}) for a in anomalies)
     return WorkloadVerdict(**fields)
 
 

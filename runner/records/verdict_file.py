@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 from runner import input_files
+from runner.records.migration.verdicts import rename_workload_keys
 
 
 def read_verdict(folder: Path) -> dict[str, Any] | None:
@@ -14,4 +15,4 @@ def read_verdict(folder: Path) -> dict[str, Any] | None:
         verdict = input_files.read_json(folder / "verdict.json")
     except (OSError, ValueError):
         return None
-    return verdict if isinstance(verdict, dict) else None
+    return rename_workload_keys(verdict) if isinstance(verdict, dict) else None

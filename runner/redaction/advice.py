@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
-from runner.advised_commands import command
 from runner.redaction.placeholders import placeholder, request
 
 
-def secrets_request(labels: Sequence[str], words: Sequence[str] = ()) -> str:
-    """Return the message, with the command that ``words`` give as ``seatrial COMMAND FOLDER FLAG...``."""
-    if not words:
+def secrets_request(labels: Sequence[str], again: Callable[..., str] | None = None) -> str:
+    """Return the message. ``again`` is ``advised_commands.command``, with all arguments but ``param``."""
+    if again is None:
         return request(labels)
-    _, name, folder, *flags = words
-    advice = command(name, folder, param={label: placeholder(label) for label in labels})
-    return f"{request(labels)} and run: {advice} {shlex.join(flags)}".rstrip()
+    return f"{request(labels)} and run: {again(param={label: placeholder(label) for label in labels})}"

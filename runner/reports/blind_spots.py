@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from math import ceil
 from typing import Any
 
-from runner.judge.findings.share import names
+from runner.evidence.findings.share import names
 from runner.records.blind_spots import ALWAYS
 from runner.reports.digest.omissions import reasons_not_checked
 from runner.reports.digest.wording import NOUNS, joined

@@ -13,13 +13,13 @@ from math import inf
 from typing import Any
 
 from runner.engine.wait_notices import ANNOUNCE_AFTER_S, REPEAT_S
+from runner.evidence.findings.finding import Answer
+from runner.evidence.observed.visibility import RESOLUTION_S
+from runner.judge.excuses.other_faults import EDGE_S
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.statuses import ExpectationStatus as Pending
-from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.signals.expressions import awaits_witness, conjuncts, is_cumulative, leaves
-from runner.judge.windows.window_bounds import EDGE_S
 from runner.predicates.logs.log import REPORT_LAG_S
-from runner.predicates.predicate import Answer
 from runner.reports.formatting import format_duration
 from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S, bind
 from runner.scenario.checks.windows import within_and_hold

@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 from typing import Any, cast
 
 from faults.conditions.ports import PortCut
-from runner.judge.claims.activities import describe_activity
-from runner.judge.observed.process_index import Crash
+from runner.evidence.observed.process_index import Crash
 from runner.predicates.probe import shown
 from runner.records.events.run import ActivityEvent
 from runner.reports.formatting import Paint, clean, count, format_duration, format_names
 from runner.reports.run_state import Cuts, RunState
+from runner.verification.activities import describe_activity
 
 Event = Mapping[str, Any]
 

@@ -111,21 +111,8 @@ class Metric(NamedTuple):
 
 
 def estimates(group: Group) -> dict[Metric, Estimate]:
-    """Return the statistics (median, confidence interval and so on) of a group of trials, by metric.
-
-    An earlier version of Seatrial stored only recovery times, under ``recoveries`` and with other key names,
-    such as ``median_s`` for ``median``. These are converted to the current format.
-    """
-    if "quantities" in group:
-        return {Metric.from_json(estimate): estimate for estimate in group["quantities"]}
-    return {
-        Metric("recovery", name): {
-            **{key.removesuffix("_s"): value for key, value in estimate.items()},
-            "censored": estimate["never"],
-            "limit": estimate["within_s"],
-        }
-        for name, estimate in group["recoveries"].items()
-    }
+    """Return the statistics (median, confidence interval and so on) of a group of trials, by metric."""
+    return {Metric.from_json(estimate): estimate for estimate in group["quantities"]}
 
 
 def select(groups: Sequence[Group], names: Sequence[str] = (), *, each: bool = False) -> list[Metric]:

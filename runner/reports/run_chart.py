@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from faults.voting import Voting
-from runner.judge.observed.graph_algorithms import Reach, as_reach, reach_components
+from runner.evidence.observed.graph_algorithms import Reach, as_reach, reach_components
 from runner.reports.formatting import fault_label, format_duration, format_recovered, wrap
 from runner.reports.run_state import RunState
 from runner.reports.svg_canvas import LEFT, RIGHT, WIDTH, Canvas, escape_svg

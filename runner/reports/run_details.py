@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from runner.judge.findings.evidence import Coverage
-from runner.judge.findings.share import names
+from runner.evidence.findings.evidence import Coverage
+from runner.evidence.findings.share import names
 from runner.reports.blind_spots import sections
 from runner.reports.formatting import (
     Paint,

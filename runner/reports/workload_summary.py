@@ -14,13 +14,13 @@ PHASES = ("before", "during", "after")
 def format_counts(name: str, load: Mapping[str, Any]) -> str:
     """Format a workload's request counts by outcome."""
     parts = [f"{count(load['sent'], 'request')}", f"{load['acknowledged']} acknowledged"]
-    unfunded = load.get("whys", {}).get(UNFUNDED, 0)  # no node saw these
+    unfunded = load.get("failure_reasons", {}).get(UNFUNDED, 0)  # no node saw these
     failed = {"refused": load["refused"] - unfunded, "unknown": load["unknown"]}
     parts += [f"{number} {outcome}" for outcome, number in failed.items() if number]
     if load.get("lost"):
         parts.append(f"{format_lost(load)} lost")
-    if load.get("doubled"):
-        parts.append(f"{load['doubled']} duplicated")
+    if load.get("duplicated"):
+        parts.append(f"{load['duplicated']} duplicated")
     if load.get("dropped"):
         parts.append(f"{load['dropped']} dropped and sent again")
     if load.get("lost") is None and not load.get("is_register"):

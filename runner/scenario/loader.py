@@ -17,12 +17,15 @@ from runner.networks.base import Missing
 from runner.scenario.document import overrides, parameters, secrets, yaml_parser
 from runner.scenario.document.chaostoolkit_settings import is_toolkit_syntax
 from runner.scenario.document.corrections import root_causes
+from runner.scenario.document.file_kinds import is_gate
 from runner.scenario.document.guesses import rewrites
 from runner.scenario.document.nesting import nesting_hint
 from runner.scenario.model import Network, Scenario
 from runner.scenario.networks import discovery
+from runner.scenario.portable.raw_steps import is_portable
 from runner.scenario.problems import Loc, Position, Problem, Report, sort_problems, typo_hint_at
-from runner.scenario.validation import RESOLVED, Checker
+from runner.scenario.resolved_keys import RESOLVED
+from runner.scenario.validation import Checker
 
 DiscoveredNodes = Mapping[str, Sequence[NodeInfo]]
 """Group → its nodes."""
@@ -160,11 +163,6 @@ def _pop_origin(assembly: overrides.Assembly) -> Mapping[str, Any]:
     return origin
 
 
-def is_gate(data: Any) -> bool:
-    """Return whether the document is a gate file rather than a scenario."""
-    return isinstance(data, dict) and "gate" in data and "timeline" not in data
-
-
 def _check(
     assembly: overrides.Assembly,
     params: Mapping[str, Any],
@@ -204,6 +202,23 @@ def _validate(
     sha256: str,
     discovered: DiscoveredNodes | None,
     *,
+    allow_exec: bool,
+) -> tuple[Scenario | None, Report]:
+    if is_portable(assembly.document.data):
+        from runner.scenario.portable.rewriting import validate_fitted  # slow to import
+
+        return validate_fitted(
+            assembly, lambda plain: _validate_plain(plain, params, origin, sha256, discovered, allow_exec)
+        )
+    return _validate_plain(assembly, params, origin, sha256, discovered, allow_exec)
+
+
+def _validate_plain(
+    assembly: overrides.Assembly,
+    params: Mapping[str, Any],
+    origin: Mapping[str, Any],
+    sha256: str,
+    discovered: DiscoveredNodes | None,
     allow_exec: bool,
 ) -> tuple[Scenario | None, Report]:
     document = replace(assembly.document, problems=list(assembly.document.problems))
@@ -260,7 +275,9 @@ def _check_document_kind(data: Any, report: Report) -> bool:
             "this is a network file, not a scenario: use it with 'network: FILE' in a scenario, or with "
             "--network"
         )
-        report.add(("driver",), text, key=True)
+        if "seatrial" in data:
+            text = "a network file has no 'seatrial' key: remove it, or indent the rest under 'network:'"
+        report.add(("seatrial" if "seatrial" in data else "driver",), text, key=True)
         return False
     return True
 

@@ -40,10 +40,11 @@ from faults.fields import (
     problem,
 )
 from faults.plugins import Plugin
-from runner.judge.findings.share import ShareField
+from runner.evidence.findings.share import ShareField
 from runner.networks.description import Group, Links, Network, Observe, Ready, Setup
 from runner.networks.protocol import Waiver
 from runner.predicates.predicate import Predicate
+from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver, Derived
 from runner.scenario.problems import Position
 from runner.workload.config import Workload
@@ -62,7 +63,6 @@ __all__ = [
     "Network",
     "Not",
     "Observe",
-    "Program",
     "Ready",
     "Repeat",
     "Roll",
@@ -402,15 +402,6 @@ class ForeignProgram:
     beside: tuple[str, ...] = ()
     """Candidate paths of the program, relative to the scenario's folder."""
 
-    @property
-    def label(self) -> str:
-        """The manual's term for ``kind``, whose released value for a query is ``question``."""
-        return "query" if self.kind == "question" else self.kind
-
-
-Program = ForeignProgram
-"""The first release's name for ``ForeignProgram``."""
-
 
 @dataclass(frozen=True)
 class Scenario:
@@ -451,9 +442,12 @@ class Scenario:
     used_parameters: frozenset[str] = field(default=frozenset(), kw_only=True, compare=False, repr=False)
     secrets: Mapping[str, str | None] = field(default_factory=dict, kw_only=True, compare=False, repr=False)
     """The values of the placeholders ``<secret:LABEL>`` in the other fields; None if one was not given."""
-    format: int = field(default=1, kw_only=True)
     standard: frozenset[str] = field(default=frozenset(), kw_only=True)
-    """The standard checks that ``expect`` includes, as far as they apply: all in format 2."""
+    """The standard checks that ``expect`` includes, as far as they apply."""
+    passive: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The standard checks that only recorded damage decides. They are not in ``expect``, so the run observes
+    and awaits nothing for them, and they have a result only if they do not hold.
+    """
     recovery: Duration | None = field(default=None, kw_only=True)
     waive: tuple[Waiver, ...] = field(default=(), kw_only=True)
     derived: Derived = field(default=Derived(), kw_only=True)
@@ -463,3 +457,8 @@ class Scenario:
     def explicit(self) -> tuple[Expectation, ...]:
         """The expectations that the author wrote."""
         return tuple(one for one in self.expect if not one.standard)
+
+    @property
+    def has_standard_recovery(self) -> bool:
+        """Whether the standard checks define the steady state and the recovery from each fault."""
+        return any(STANDARD[check].when == "recovery" for check in self.standard & STANDARD.keys())

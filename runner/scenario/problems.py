@@ -68,6 +68,8 @@ class Cause:
     unknown: UnknownName | None
     depends_on: tuple[str, ...] = ()
     """Glob patterns of dotted paths, without list indexes. An error at such a path explains this problem."""
+    needs: tuple[str, ...] = ()
+    """The keys that the problem asks its mapping for. An invalid value of one explains this problem."""
 
 
 @dataclass
@@ -103,6 +105,7 @@ class Report:
         key: bool = False,
         settle: bool = False,
         depends_on: tuple[str, ...] = (),
+        needs: tuple[str, ...] = (),
     ) -> None:
         """Record a problem with the value or key at ``loc``. ``settle`` suppresses follow-on errors."""
         position = self.where(loc, key)
@@ -118,7 +121,7 @@ class Report:
             Problem(position.file, position.line, position.column, f"{message}{self.note(loc)}")
         )
         self.causes[self.found[-1]] = Cause(
-            loc, key, unknown, depends_on + (unknown.depends_on if unknown else ())
+            loc, key, unknown, depends_on + (unknown.depends_on if unknown else ()), needs
         )
 
     def add_unused(self, loc: Loc, message: str) -> None:

@@ -16,6 +16,7 @@ import runner.predicates.predicate
 from faults.fields import Duration, format_value
 from runner.records.checks import STANDARD as STANDARD_CHECKS
 from runner.records.standard_checks import Derived
+from runner.scenario import format_1
 from runner.scenario.checks.expectations import (
     ParsedExpectation,
     read_abort,
@@ -46,6 +47,7 @@ from runner.scenario.networks.network import ParsedNetwork, read_network, read_s
 from runner.scenario.networks.node_variables import check_templates
 from runner.scenario.networks.versions import check_upgrades
 from runner.scenario.problems import Loc, Report, misspelt
+from runner.scenario.resolved_keys import OPTIONAL, RESOLVED, SEED_NAMES, STANDARD
 from runner.scenario.timeline.steps import ParsedStep, read_step
 from runner.scenario.timeline.target_checks import check_choices, node_infos
 from runner.scenario.timeline.timing_checks import check_phases, check_times
@@ -56,15 +58,6 @@ from runner.scenario.workloads.workload_checks import (
     check_workload_predicates,
 )
 from runner.workload.config import Workload
-
-RESOLVED = "resolved"
-"""The key under which a resolved scenario records its source file."""
-STANDARD = "standard"
-"""The key in ``RESOLVED`` that lists the standard checks to apply, in place of the format's default."""
-OPTIONAL = "optional"
-"""The key in ``RESOLVED`` that lists the kinds of fault that need not trigger in a search's trial."""
-SEED_NAMES = "seed_names"
-"""The key in ``RESOLVED`` that maps renamed steps to the names that seed their random choices."""
 
 
 class Checker:
@@ -106,7 +99,6 @@ class Checker:
             folder=assembly.folder,
             scenario_folder=assembly.home,
             plugins=PluginUsage(origin),
-            format=1 if data.get("seatrial") == 1 else 2,
             has_network_workload=assembly.has_network_workload,
             lookups=assembly.lookups,
         )
@@ -120,6 +112,7 @@ class Checker:
         top = self._read_top_level()
         self._load_predicate_files(top.predicates if top else None, allow_exec=allow_exec)
         parsed_network = read_network(self.data.get("network"), ("network",), self.context)
+        parsed_network = format_1.convert_network(parsed_network, self.data, self.context)
         self.context.facts = parsed_network.facts
         names = collect_names(
             parsed_network.groups, parsed_network.complete, parsed_network.units or {}, self.context
@@ -135,6 +128,7 @@ class Checker:
         parameter_values = parameters.recorded_values(self._recorded)
         toolkit = read_toolkit(self.data.get(KEY), parameter_values, self.context)
         sweep = self._read_sweep()
+        format_1.report_format_2_features(self.data, parsed_steps, parsed_network.network, self.context)
         standard = self._read_standard(parsed_steps, parsed_network)
         if parsed_network.network:
             check_gate_settings(self.data["network"], parsed_network.network, self.context)
@@ -160,11 +154,6 @@ class Checker:
         return scenario and self._with_standard_checks(scenario, standard)
 
     def _read_standard(self, parsed_steps: list[ParsedStep], parsed: ParsedNetwork) -> StandardFields:
-        if self.context.format == 1:
-            for key in StandardFields.model_fields.keys() & self.data.keys():
-                text = f"'{key}' is about the standard checks, which format 1 lacks: write seatrial: 2"
-                self.report.add((key,), text, key=True)
-            return StandardFields()
         fields = read_standard_fields(self.data, (), self.context)
         steps = [one.step for one in parsed_steps if one.step]
         if not self.origin and len(steps) == len(parsed_steps):
@@ -174,15 +163,12 @@ class Checker:
         return fields
 
     def _with_standard_checks(self, scenario: Scenario, fields: StandardFields) -> Scenario:
-        checks = frozenset(self.origin.get(STANDARD, STANDARD_CHECKS if self.context.format > 1 else ()))
+        checks = frozenset(self.origin.get(STANDARD, STANDARD_CHECKS))
         scenario = replace(
-            scenario,
-            format=self.context.format,
-            standard=checks,
-            recovery=fields.recovery,
-            waive=tuple(fields.waive or ()),
+            scenario, standard=checks, recovery=fields.recovery, waive=tuple(fields.waive or ())
         )
-        if not (checks or scenario.network.standard_units):
+        scenario = format_1.convert_checks(scenario, self.origin.get(STANDARD))
+        if not (scenario.standard or scenario.network.standard_units):
             return scenario
         from runner.scenario.checks.standard_checks import bind  # the predicates are slow to import
 

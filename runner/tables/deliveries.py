@@ -7,9 +7,9 @@ from typing import Any
 
 from runner.judge.figures.propagation import Spread, spreads
 from runner.judge.judge import index_of
-from runner.judge.state.history import History
-from runner.judge.state.occurrences import Event
 from runner.scenario.model import Scenario
+from runner.state.history import History
+from runner.state.occurrences import Event
 
 COLUMNS = (
     *("time_s", "pattern", "message", "phase", "origin", "node"),

@@ -7,12 +7,12 @@ from itertools import combinations, product
 
 import networkx as nx
 
+from runner.evidence.observed.snapshot import Snapshot
 from runner.judge.judge import index_of
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.state.history import GAP, MIN_GAP_S, History
-from runner.judge.state.index import JournalIndex
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.records.journal import Event
+from runner.state.history import GAP, MIN_GAP_S, History
+from runner.state.index import JournalIndex
 from runner.tables.selection import SelectionError, require_known, run_time
 
 

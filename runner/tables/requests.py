@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from runner.judge.figures.workload_stats import confirmed_losses
-from runner.judge.state.index import JournalIndex
+from runner.state.index import JournalIndex
 from runner.workload.history import ACKNOWLEDGED, REFUSED, UNRECORDED, WorkloadHistory, latency_ms
 from runner.workload.losses import union
 

@@ -8,8 +8,8 @@ from math import isfinite
 from pydantic_core import PydanticCustomError
 
 from faults.fields import Moment, parse_moment
-from runner.judge.state.index import JournalIndex
 from runner.scenario.problems import nearest_or_all
+from runner.state.index import JournalIndex
 
 TIME_FORMS = "write 10s (since the steady state), split + 5s or end of split"
 

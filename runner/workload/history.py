@@ -1,6 +1,6 @@
 """Workload request outcomes, at one byte each so that hours of high-rate load fit in memory.
 
-This module has the queries that predicates and the verdict need. ``runner.judge.state.workload_writes`` fills
+This module has the queries that predicates and the verdict need. ``runner.state.workload_writes`` fills
 in the data from the journal. Times are seconds on the run clock.
 """
 

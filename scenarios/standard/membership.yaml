@@ -1,7 +1,10 @@
 seatrial: 2
 name: membership
-about: Remove a validator, and add it again.
+about: >-
+  Remove a validator with the network's own operation, and add it again. Then isolate f other validators,
+  so that it must vote again.
 network: network.yaml
+needs: [removal, peers]
 timeline:
-  # The gate replaces the stop with the network's operation that removes a validator.
-  - {for: 10s, kill: {pick: 1, signal: term}, name: leave}
+  - {for: 10s, request: {operation: any removal}, name: leave}
+  - {for: 1.5 failovers, isolate: {of: nodes, but: leave, pick: any f}, only_if: spare_validator, name: leave-others}

@@ -1,7 +1,8 @@
 seatrial: 2
 name: mixed-partition
-about: Upgrade half of the nodes, and cut them off from the old ones.
+about: Upgrade every other node, and cut those nodes off from the old ones.
 network: network.yaml
+needs: [mixed_versions, peers]
 timeline:
-  - {upgrade: {pick: any 50%, to: v2}, name: upgrade}
+  - {upgrade: {to: last version}, role: alternate, name: upgrade}
   - {for: 1.5 failovers, partition: {sides: {new: upgrade, old: rest}}, name: split}

@@ -1,7 +1,9 @@
 seatrial: 2
 name: upgrade
-about: Upgrade the nodes, each when the network has recovered from the previous one.
+about: >-
+  Upgrade the nodes, each when the network has recovered from the previous one. With a planned halt,
+  upgrade each node when it halts.
 network: network.yaml
+needs: [versions]
 timeline:
-  # The gate replaces 'v2' with the network's last version.
-  - {upgrade: {to: v2}, roll: {}, name: upgrade}
+  - {upgrade: {to: last version}, roll: {}, name: upgrade}

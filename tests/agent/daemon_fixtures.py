@@ -85,7 +85,7 @@ class Host:
         self.heal()
 
     def client(self, run: str = RUN, seen: int = 0, *, hello: bool = True) -> Client:
-        """Connect a new client through its own relay."""
+        """Connect a new client through its own proxy."""
         client = Client(self.state, run, seen, hello=hello)
         self._clients.append(client)
         self.processes()
@@ -116,7 +116,7 @@ class Host:
                     stat[stat.rindex(")") + 2 :].split(),
                 )
                 if daemon and int(rest[1]) == daemon and rest[0] not in "ZX":
-                    known = {"seatrial-watch": "watcher", "seatrial-eye": "eye"}.get(comm, "keeper")
+                    known = {"seatrial-watch": "watcher", "seatrial-mon": "monitor"}.get(comm, "tracer")
                     found[known] = int(name)
         self.seen |= {(pid, start_ticks(pid)) for pid in found.values()}
         return found

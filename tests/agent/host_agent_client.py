@@ -1,4 +1,4 @@
-"""A test agent for existing nodes: a relay to a private daemon, both stopped after the test."""
+"""A test agent for existing nodes: a proxy to a private daemon, both stopped after the test."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.external_network import ExternalNetwork
 class FoundAgent(Agent):
     """A client of a daemon in ``folder`` or a new one.
 
-    It sends ``hello`` with the ID ``run``. ``relay`` replaces the relay command.
+    It sends ``hello`` with the ID ``run``. ``proxy`` replaces the proxy command.
     """
 
     def __init__(
@@ -30,13 +30,13 @@ class FoundAgent(Agent):
         folder: str | None = None,
         env: Mapping[str, str] | None = None,
         prefix: Sequence[str] = (),
-        relay: Sequence[str] = (),
+        proxy: Sequence[str] = (),
     ) -> None:
         self._own = tempfile.TemporaryDirectory(prefix="found-") if folder is None else None
         self.folder = Path(folder or str(self._own and self._own.name))
         self.run = run
         agent = [sys.executable, "-E", "-s", str(AGENT), "attach"]
-        argv = relay or [*prefix, *agent, "--state", str(self.folder), "--run", run]
+        argv = proxy or [*prefix, *agent, "--state", str(self.folder), "--run", run]
         pipe = subprocess.PIPE
         self.process = subprocess.Popen(
             argv, stdin=pipe, stdout=pipe, stderr=pipe, cwd="/", env={**os.environ, **(env or {})}

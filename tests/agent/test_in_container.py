@@ -68,7 +68,7 @@ class Network:
 
     def agent(self) -> FoundAgent:
         return FoundAgent(
-            folder=str(self.state), relay=self.inside(deployment.attach(str(self.state), "test"))
+            folder=str(self.state), proxy=self.inside(deployment.attach(str(self.state), "test"))
         )
 
     def described(self) -> list[dict[str, Any]]:

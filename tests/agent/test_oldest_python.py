@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import faults.agent
-from faults.agent.host.unpack import OLDEST
+from faults.agent.bootstrap.unpack import OLDEST
 
 FILES = sorted(Path(faults.agent.__file__).parent.rglob("*.py"))
 

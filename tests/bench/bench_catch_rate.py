@@ -3,6 +3,15 @@
 Each gate gets only a network file. A refusal counts only if it shows the defect's symptom. A release can have
 several defects, so a gate that stops at another symptom is repeated with --all; the time is that of the first
 gate. The whole benchmark takes hours. With the same --out, it continues where it stopped.
+
+``planted`` is the built-in network with each planted bug only in the new version; ``refuses-newer`` is in the
+old one too, where it has its effect. ``real`` has the network, options and workload of each scenario in
+scenarios/known-bugs, without its faults and its ``recovery``. Workloads go to all nodes. The healthy
+counterparts are the fixed releases. ``misconfigured`` is etcd, CometBFT and Redis, each with and without one
+wrong option. catch_rate/cases.yaml defines the symptoms.
+
+The cases are no blind test: their deadlines and workloads were chosen after trial runs, and the symptoms of
+refuses-newer, stalls-when-paused, etcd-lease-revoked, etcd-without-fsync and cometbft-in-memory were widened.
 """
 
 import argparse

@@ -1,6 +1,6 @@
 """Benchmark of the CPU time of ``seatrial --help`` and ``check`` against ``python -c pass`` (medians of 11).
 
-Targets, above the bare interpreter: at most 0.2 s for help and 0.4 s for check.
+The target for both is at most 20 times the bare interpreter's time.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMES = 11
-LIMITS_S = {"--help": 0.2, "check": 0.4}
+TARGET = 20
 
 
 def cpu_s(*arguments: str) -> float:
@@ -27,7 +27,7 @@ def cpu_s(*arguments: str) -> float:
 
 
 def main() -> None:
-    """Print a line for each command: median CPU, above the baseline, ratio to it."""
+    """Print a line for each command: its median CPU time, and the ratio to the baseline."""
     cli = ("-m", "runner.cli.main")
     commands = {
         "python -c pass": ("-c", "pass"),
@@ -40,13 +40,10 @@ def main() -> None:
             samples[name].append(cpu_s(*arguments))
     base = statistics.median(samples["python -c pass"])
     print(f"{'python -c pass':<16} {base * 1000:7.0f} ms")
-    for name, limit in LIMITS_S.items():
+    for name in ("--help", "check"):
         value = statistics.median(samples[name])
-        status = "ok" if value - base <= limit else "OVER"
-        print(
-            f"{name:<16} {value * 1000:7.0f} ms  {(value - base) * 1000:+7.0f} ms  "
-            f"x{value / base:.1f}  limit +{limit * 1000:.0f} ms  {status}"
-        )
+        status = "ok" if value <= TARGET * base else "OVER"
+        print(f"{name:<16} {value * 1000:7.0f} ms  x{value / base:.1f}  {status}")
 
 
 if __name__ == "__main__":

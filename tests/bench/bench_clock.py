@@ -16,7 +16,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from faults.agent.clock import Keeper
+from faults.agent.clock.tracer_client import TracerClient
 from tests.builders.clock_lab import HOUR, compiled, end, start, true_ns
 
 DRIFT = {"rate_q32": round(200e-6 * 2**32), "ref_ns": true_ns()}
@@ -27,7 +27,7 @@ LINES = {
 }
 
 
-def costs(folder: Path, tracer: Keeper) -> None:
+def costs(folder: Path, tracer: TracerClient) -> None:
     """Cost of a call and error, per kind of line, against the same process before."""
     node = start([compiled(folder, "costs")])
     try:
@@ -61,7 +61,7 @@ def libfaketime(folder: Path) -> None:
     print(f"{'a call, libfaketime +3600s':32} {cost / 1000:8.1f} ns")
 
 
-def installs(tracer: Keeper, argv: list[str], what: str, rounds: int = 50) -> None:
+def installs(tracer: TracerClient, argv: list[str], what: str, rounds: int = 50) -> None:
     """Measure the latency of a clock request, including process search and verification, and the tracer's
     share.
     """
@@ -84,7 +84,7 @@ def installs(tracer: Keeper, argv: list[str], what: str, rounds: int = 50) -> No
         end(node)
 
 
-def execs(tracer: Keeper) -> None:
+def execs(tracer: TracerClient) -> None:
     """Measure the tracing overhead for a shell that only runs programs."""
     node = start(["sh", "-c", "while read x; do for i in $(seq 100); do /bin/true; done; echo done; done"])
     try:
@@ -105,7 +105,7 @@ def execs(tracer: Keeper) -> None:
 
 def main() -> None:
     """Run all measurements."""
-    tracer = Keeper()
+    tracer = TracerClient()
     try:
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)

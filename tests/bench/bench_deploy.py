@@ -13,7 +13,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from runner.campaigns.trial_processes import seatrial
+from runner.campaigns.trials.trial_processes import seatrial
 from runner.networks.program_lookup import path
 from tests.builders.etcd_image import GOOD, load_into
 from tests.dockerd import engine

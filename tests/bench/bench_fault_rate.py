@@ -22,7 +22,7 @@ from pathlib import Path
 from runner.campaigns.explore import pace
 from runner.campaigns.explore.report import read_search
 from runner.campaigns.explore.trials import stored_verdict
-from runner.judge.findings.spans import Spans
+from runner.evidence.findings.spans import Spans
 from runner.judge.live.early_result import is_proved
 from runner.records.journal import Reader
 from runner.records.run_directory import RunDirectory

@@ -14,7 +14,7 @@ from typing import Any
 
 import networkx as nx
 
-from runner.judge.observed import graph_algorithms
+from runner.evidence.observed import graph_algorithms
 
 PEERS = 8
 ROUNDS_S = 8.0

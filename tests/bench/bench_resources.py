@@ -17,7 +17,7 @@ import subprocess
 import time
 
 from faults.agent.monitor.resources import SETTLED_S, ResourceMeter
-from runner.judge.observed.fact_history import FactHistory
+from runner.evidence.observed.fact_history import FactHistory
 
 SAMPLE_S = 0.5
 

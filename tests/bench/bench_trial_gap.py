@@ -17,7 +17,7 @@ from datetime import datetime
 from pathlib import Path
 
 import seatrial
-from runner.campaigns.trial_processes import seatrial as command
+from runner.campaigns.trials.trial_processes import seatrial as command
 
 SCENARIO = {
     "seatrial": 1,

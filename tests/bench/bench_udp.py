@@ -13,7 +13,7 @@ from statistics import median
 
 from faults.agent.monitor.connections.socket_table import Sockets
 from faults.agent.monitor.connections.udp_flows import UdpFlows
-from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.worker.node_registry import WatchedNodes
 from tests.builders.monitor_lab import Lab, address
 
 

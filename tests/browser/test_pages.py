@@ -6,8 +6,8 @@ import tarfile
 
 import pytest
 
-from runner.campaigns.run_discovery import FoundRuns, RunRecord
-from runner.campaigns.summary import summarize
+from runner.campaigns.sweeps.run_discovery import FoundRuns, RunRecord
+from runner.campaigns.sweeps.summary import summarize
 from runner.records.log_times import Growth, write_log_times
 from runner.reports.html.campaign import render_runs_report
 from runner.reports.html.run import render_run_report

@@ -14,9 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from faults.agent.clock import available
 from faults.agent.clock.errors import ProcessGone
-from faults.agent.clock.vdso_patch import Target
+from faults.agent.clock.vdso_patch import Target, available
 
 SOURCES = Path(__file__).parent / "clock_targets"
 SECOND = 1_000_000_000

@@ -17,6 +17,7 @@ from runner.judge.judge import judge
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS
 from tests.builders.journals import EVERY, Journal, World
 
 SLOT_S, EPOCH, FIRST_SLOT, VALIDATORS = 2.0, 4, 40, 16
@@ -80,7 +81,7 @@ class Devnet:
         network = {"driver": "local", "units": {"slot": "2s", "epoch": "8s"}, "nodes": nodes}
         network |= {"participants": list(groups)} if self.participants else {}
         timeline = [{"at": "15s", "for": "20s", "isolate": "el1", "name": "fault"}]
-        loaded = load({"seatrial": 1, "network": network, "timeline": timeline, "expect": list(expect)})
+        loaded = load({**OWN_CHECKS, "network": network, "timeline": timeline, "expect": list(expect)})
         assert loaded.scenario is not None, loaded.problems
         self.scenario, self.network, self.link = loaded.scenario, loaded.scenario.network, self
         self.nodes = describe_nodes(self.network)

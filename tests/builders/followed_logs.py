@@ -3,7 +3,7 @@
 from pathlib import Path
 from types import SimpleNamespace
 
-from faults.agent.monitor.logs.tail import Tail
+from faults.agent.logs.tail import Tail
 from runner.engine.observe.logs import LogFollower
 from runner.predicates.standard.panics import NoCrashOrPanic
 

@@ -6,12 +6,13 @@ from typing import Any
 
 from faults.fault import Fault
 from faults.fields import Moment, parse_duration
+from runner.evidence.findings.finding import Finding
 from runner.judge.judge import view_of
 from runner.judge.signals.expressions import evaluate
-from runner.judge.state.history import History
-from runner.predicates.predicate import Finding, catalogue
+from runner.predicates.predicate import catalogue
 from runner.predicates.probe import Probe
 from runner.scenario.model import All, Expectation, Group, Is, Named, Network, Not, Scenario, Step, That
+from runner.state.history import History
 
 ZERO = 5.0
 EVERY = 0.5

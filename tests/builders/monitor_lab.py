@@ -18,7 +18,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from faults.agent.monitor import start
+from faults.agent.monitor.startup import start
 from tests.external_network import in_thread
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -196,7 +196,9 @@ class MonitorClient:
 
     def send(self, do: str, **fields: Any) -> int:
         self._number += 1
-        self._sock.sendall(json.dumps({"id": self._number, "do": do, "eye": True, **fields}).encode() + b"\n")
+        self._sock.sendall(
+            json.dumps({"id": self._number, "do": do, "monitor": True, **fields}).encode() + b"\n"
+        )
         return self._number
 
     def reply(self, number: int) -> dict[str, Any]:

@@ -17,7 +17,7 @@ def text(step: str = "", *, declared: str = "[el, cl, vc]", more: str = "", **gr
     nodes = "".join(f"    - {{group: {name}, names: {name}, {own}}}\n" for name, own in fields.items())
     steps = ", ".join(f"{{at: 1s, {line}}}" for line in step.splitlines())
     network = f"network:\n  driver: local\n  participants: {declared}\n  nodes:\n{nodes}"
-    return f"seatrial: 1\n{network}{more}\n" + (f"timeline: [{steps}]\n" if steps else "")
+    return f"seatrial: 2\n{network}{more}\n" + (f"timeline: [{steps}]\n" if steps else "")
 
 
 def planned(step: str = "", *, seed: int = 1, **rest: str) -> Plan:

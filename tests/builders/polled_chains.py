@@ -10,6 +10,7 @@ from runner.engine.observe.polling import Observation
 from runner.engine.observe.queries import at_height
 from runner.networks.base import describe_nodes
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS
 
 EVERY_S = 0.5
 Block = Callable[[str, int, float], str | int | None]
@@ -51,9 +52,8 @@ class PolledChains:
         if final:
             observe[0]["facts"] = {"head": ["height", "hash"], "finalized": ["final.0", "final.1"]}
         nodes = {"count": 3, "run": ["x"], "ports": {"api": 80}}
-        loaded = load(
-            {"seatrial": 1, "network": {"driver": "local", "nodes": nodes, "observe": observe}, **keys}
-        )
+        network = {"driver": "local", "nodes": nodes, "observe": observe}
+        loaded = load({**OWN_CHECKS, "network": network, **keys})
         assert loaded.scenario is not None, loaded.problems
         self.scenario, self.network, self.link = loaded.scenario, loaded.scenario.network, self
         self.nodes = describe_nodes(self.network)

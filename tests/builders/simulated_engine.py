@@ -18,6 +18,7 @@ from runner.networks.base import describe_nodes, nothing
 from runner.plan.planner import make
 from runner.records.run_directory import RunDirectory
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS
 
 EVERY_S = 0.5
 FIRST_S = 0.1
@@ -263,9 +264,9 @@ def simulated_run(
     gate_needs: Any = None,
     **written: Any,
 ):
-    """A run of a scenario with these keys, brought up."""
+    """A run of a scenario with these keys, brought up. ``seatrial=2`` adds the standard checks."""
     document = {
-        "seatrial": 1,
+        **({} if "seatrial" in written else OWN_CHECKS),
         "name": "driven",
         "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}},
         "limits": {"lose_quorum": True},

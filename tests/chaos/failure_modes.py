@@ -121,7 +121,7 @@ def agent(victim: Victim) -> frozenset[int]:
 
 
 def anything(victim: Victim) -> frozenset[int]:
-    """Send SIGKILL to one process: the monitor, the clock tracer, the delay engine, PID 1 or the relay."""
+    """Send SIGKILL to one process: the monitor, the clock tracer, the delay engine, PID 1 or the proxy."""
     victim.wait(SPAN_S)
     pids = sorted(victim.ours())
     if pids:
@@ -159,12 +159,12 @@ def disk(victim: Victim) -> frozenset[int]:
 
 def clock(victim: Victim) -> frozenset[int]:
     """Skew the runner's wall clock. No lease, schedule or verdict may depend on it."""
-    from faults.agent.clock import Keeper
+    from faults.agent.clock.tracer_client import TracerClient
 
     while victim.runs and not victim.journal():
         victim.sleep(0.02)  # a child started during the skew would be traced and skewed too
     victim.wait(3.0)
-    tracer = Keeper()
+    tracer = TracerClient()
     try:
         hour_ns = victim.rng.choice([-1, 1]) * 3_600_000_000_000
         still = {"rate_q32": 0, "ref_ns": 0, "strobe_half_ns": 0, "strobe_ns": 0}
@@ -178,9 +178,9 @@ def clock(victim: Victim) -> frozenset[int]:
 
 
 def pipe_short(victim: Victim) -> frozenset[int]:
-    """Kill the relay. The connection is restored within the lease."""
+    """Kill the proxy. The connection is restored within the lease."""
     victim.wait(SPAN_S)
-    for pid in _relays(victim):
+    for pid in _proxies(victim):
         victim.kill(pid)
     return frozenset({HELD, INCONCLUSIVE, ABORTED})
 
@@ -188,7 +188,7 @@ def pipe_short(victim: Victim) -> frozenset[int]:
 def pipe_long(victim: Victim) -> frozenset[int]:
     """Nothing passes for longer than the lease: the agent heals alone."""
     victim.wait(SPAN_S)
-    stopped = _relays(victim)
+    stopped = _proxies(victim)
     for pid in stopped:
         victim.kill(pid, signal.SIGSTOP)
     victim.sleep(LEASE_S[victim.ground] + 2.5)
@@ -197,7 +197,7 @@ def pipe_long(victim: Victim) -> frozenset[int]:
     return ENDED
 
 
-def _relays(victim: Victim) -> list[int]:
+def _proxies(victim: Victim) -> list[int]:
     """Return the Seatrial processes that are direct children of the runner."""
     found = []
     for pid in victim.ours():

@@ -69,7 +69,7 @@ def test_every_shipped_scenario_has_a_test(collected):
 
 def test_a_new_scenario_without_a_test_is_reported_as_unmatched(collected, tmp_path):
     (tmp_path / "etcd").mkdir()
-    (tmp_path / "etcd/new.yaml").write_text("seatrial: 1\n")
+    (tmp_path / "etcd/new.yaml").write_text("seatrial: 2\n")
     assert len(unmatched(by_scenario(tmp_path).values(), collected)) == 1
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from runner.networks.agents.relay import Pipe
+from runner.networks.agents.reconnecting_link import Pipe
 from runner.networks.agents.transports import AgentWay
 from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver

@@ -18,7 +18,7 @@ from typing import Any, ClassVar
 from faults.fault import NodeInfo
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError, OnEvent
-from runner.networks.agents.relay import Pipe, Relay
+from runner.networks.agents.reconnecting_link import Pipe, ReconnectingLink
 from runner.networks.base import Held, Meanwhile, Missing, NetworkError, Report, describe_nodes, nothing
 from runner.networks.description import Group, Network
 
@@ -334,7 +334,7 @@ class FakeDriver:
         self._open = True
         try:
             for host, agent in self._agents.items():
-                self.link.join(host, _relay(host, agent, run, lease_s))
+                self.link.join(host, _link(host, agent, run, lease_s))
             nodes = [{"name": n.name, "find": {"netns": n.name}} for n in self.nodes]
             found = self.link.request("attach", nodes=nodes)["nodes"]
         except LinkError as error:
@@ -376,8 +376,8 @@ class FakeDriver:
         return None
 
 
-def _relay(host: str, agent: FakeAgent, run: str, lease_s: float) -> Callable[[OnEvent], Relay]:
-    return lambda take: Relay(host, agent.connect, take, greeting={"run": run}, lease_s=lease_s)
+def _link(host: str, agent: FakeAgent, run: str, lease_s: float) -> Callable[[OnEvent], ReconnectingLink]:
+    return lambda take: ReconnectingLink(host, agent.connect, take, greeting={"run": run}, lease_s=lease_s)
 
 
 class FakeBench:

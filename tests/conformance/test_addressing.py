@@ -160,7 +160,7 @@ def attached(folder, name):
         session.renew()
         mechanism = driver.link.hello["capabilities"]["links"]
         assert mechanism == os.environ.get("SEATRIAL_TEST_SHAPING", mechanism)
-        ask = partial(driver.link.request, eye=True)
+        ask = partial(driver.link.request, monitor=True)
 
         def is_attributed():
             time.sleep(0.2)

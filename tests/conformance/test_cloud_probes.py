@@ -17,7 +17,7 @@ def test_heartbeats_and_scans_show_a_one_way_partition(sessions, bench):
     session = sessions(lease_s=60)
     link, pairs = session.driver.link, [["n1", "n2"], ["n2", "n1"]]
     assert set(link.probe_routes.routed) == bench.reach()
-    link.request("watch", eye=True, pairs=pairs)
+    link.request("watch", monitor=True, pairs=pairs)
     for pair in pairs:
         session.event("beat", pair=pair, through=True)
     session.change(session.healthy.with_cut(["n1"], ["n2"]))

@@ -118,7 +118,7 @@ def test_udp_traffic_is_reported_only_for_links_that_are_not_cut(bench, sessions
     session = sessions(lease_s=30)
     a, b, *_ = bench.names
     session.change(cut(session, [a], [b]))
-    session.driver.link.request("observe", eye=True, every=0.5, sockets=True, udp={})
+    session.driver.link.request("observe", monitor=True, every=0.5, sockets=True, udp={})
     while session.event("sample").get("udp") != {name: [] for name in bench.names}:
         pass
     assert bench.reach() == ordered_pairs(bench) - {(a, b)}
@@ -144,7 +144,7 @@ def test_udp_traffic_is_reported_only_for_links_that_are_not_cut(bench, sessions
 @on("attach", "docker", "two-hosts")
 def test_the_resources_of_every_node_are_sampled(bench, sessions):
     session = sessions(lease_s=30)
-    session.driver.link.request("observe", eye=True, every=0.5, processes=True)
+    session.driver.link.request("observe", monitor=True, every=0.5, processes=True)
 
     def measured():
         reports = (event.get("resources", {}) for event in session.events)

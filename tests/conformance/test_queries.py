@@ -5,11 +5,10 @@ import signal
 import subprocess
 import sys
 import time
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
 import pytest
 
-from runner.legacy.grpc_relay.dispatcher import GrpcDispatcher
 from runner.networks.tls import TlsFields, resolve_tls
 from tests.builders import grpc_node
 from tests.builders.certificates import make_certificates
@@ -42,7 +41,7 @@ class Node:
         if tls is not None:
             entry["tls"] = resolve_tls(TlsFields.model_validate(tls), self.folder, str)
         gets = [{"node": self.name, **entry}]
-        got = self.link.request("fetch", eye=True, gets=gets, timeout=timeout, within_s=40)[self.name]
+        got = self.link.request("fetch", monitor=True, gets=gets, timeout=timeout, within_s=40)[self.name]
         return json.loads(got["body"]) if got["status"] == 200 else f"{got['status']} {got.get('why', '')}"
 
     def call(self, method="Get", post=None, port=PLAIN, **entry):
@@ -115,7 +114,7 @@ def test_agent_keeps_polling_grpc_nodes_while_the_runner_is_not_reading_events(s
     node = Node(session, make_certificates(tmp_path))
     entry = {"node": node.name, "port": PLAIN, "grpc": "test.Chain/Tip", "timeout": 20}
     with node.serving():
-        node.link.request("observe", eye=True, every=0.1, fetch=[entry])
+        node.link.request("observe", monitor=True, every=0.1, fetch=[entry])
         while session.event("sample")["answers"].get(node.name) is not True:
             pass
         with node.link._lock:  # the link's reader waits for it with the next sample
@@ -126,27 +125,3 @@ def test_agent_keeps_polling_grpc_nodes_while_the_runner_is_not_reading_events(s
         while (sample := session.event("sample"))["at"] < ended:
             meanwhile += sample["answers"].values() if sample["at"] > began + 0.5 else ()
     assert set(meanwhile) == {True}
-
-
-@on("local")
-def test_legacy_grpc_relay_forwards_calls_and_reports_a_timeout_that_the_relay_itself_caused(
-    sessions, tmp_path, monkeypatch
-):
-    node, delay_s = Node(sessions(lease_s=120), make_certificates(tmp_path)), 0.0
-
-    def request(host, do, **fields):
-        time.sleep(delay_s)
-        return node.link.request(do, eye=True, **fields)
-
-    def call(timeout):
-        entry = {"node": node.name, "grpc": "test.Chain/Get", "port": PLAIN}
-        return node.fetch(timeout, **relay.register("fetch", entry))
-
-    relay, others = GrpcDispatcher(request, node.link.host_of), node.link._on_event
-    monkeypatch.setattr(
-        node.link, "_on_event", lambda e: (relay.take if e["event"] in ("call", "forwarded") else others)(e)
-    )
-    with closing(relay), node.serving():
-        assert call(20)["block_hash"] == "h0"
-        delay_s = 0.6
-        assert call(0.5) == "0 relay late"

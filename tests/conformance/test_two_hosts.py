@@ -31,7 +31,7 @@ def halves(session, bench):
 
 def test_cross_host_heartbeats_timestamp_a_partition_on_the_runners_clock(session, bench):
     pairs = [["n1", "n3"], ["n4", "n2"], ["n1", "n2"]]
-    session.driver.link.request("watch", eye=True, pairs=pairs)
+    session.driver.link.request("watch", monitor=True, pairs=pairs)
     for pair in pairs:
         session.event("beat", pair=pair, through=True)
     began = session.change(halves(session, bench))
@@ -50,14 +50,14 @@ def monitor_pid(daemon):
     for pid in filter(str.isdigit, os.listdir("/proc")):
         with suppress(OSError):
             stat = Path(f"/proc/{pid}/stat").read_text()
-            if "(seatrial-eye)" in stat and int(stat.rpartition(")")[2].split()[1]) == daemon:
+            if "(seatrial-mon)" in stat and int(stat.rpartition(")")[2].split()[1]) == daemon:
                 return int(pid)
     raise AssertionError(f"process {daemon} has no monitor process")
 
 
 def test_stalled_monitor_on_one_host_is_not_mistaken_for_a_cut(session):
     pairs = [["n1", "n3"], ["n3", "n1"]]
-    session.driver.link.request("watch", eye=True, pairs=pairs)
+    session.driver.link.request("watch", monitor=True, pairs=pairs)
     for pair in pairs:
         session.event("beat", pair=pair, through=True)
     monitor = monitor_pid(session.driver.agent_pid)
@@ -79,7 +79,7 @@ def swept(session):
 
     def together():
         with suppress(LinkError):
-            found.append(session.driver.link.request("sweep", eye=True)["reach"])
+            found.append(session.driver.link.request("sweep", monitor=True)["reach"])
         return found
 
     session.until(together, "the hosts sweep at one moment", 60)
@@ -128,7 +128,7 @@ def test_a_link_between_hosts_is_measured_by_round_trip(session):
     slow = session.healthy.with_link(["n1"], ["n3"], LinkCondition(delay_s=0.1))
     session.change(slow.with_link(["n2"], ["n3"], LinkCondition(loss=1.0)))
     fields = {"pairs": [["n1", "n3"], ["n2", "n3"]], "count": 40, "over": 0.4, "wait": 1.0}
-    pairs = session.driver.link.request("measure", eye=True, meanwhile=session.renew_in_time, **fields)[
+    pairs = session.driver.link.request("measure", monitor=True, meanwhile=session.renew_in_time, **fields)[
         "pairs"
     ]
     assert (pairs["n2 n3"]["sent"], pairs["n2 n3"]["received"]) == (40, 0)

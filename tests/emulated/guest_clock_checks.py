@@ -25,13 +25,18 @@ from typing import Any
 HERE = Path(__file__).parent
 sys.path.insert(0, str(HERE))
 
-from faults.agent.clock import Keeper, available, ptrace_stops, traced_node, vdso  # noqa: E402
+from faults.agent.clock import ptrace_stops, traced_node, vdso  # noqa: E402
 from faults.agent.clock.aarch64.blob import CODE, SYMBOLS  # noqa: E402
 from faults.agent.clock.aarch64.relocate import branch  # noqa: E402
 from faults.agent.clock.errors import ProcessGone  # noqa: E402
 from faults.agent.clock.skew_parameters import SECOND, Line  # noqa: E402
+from faults.agent.clock.tracer_client import TracerClient  # noqa: E402
 from faults.agent.clock.undo import undo  # noqa: E402
-from faults.agent.clock.vdso_patch import Target, patch_plan  # noqa: E402
+from faults.agent.clock.vdso_patch import (  # noqa: E402
+    Target,
+    available,
+    patch_plan,
+)
 
 MARK = "@result "
 HOUR = 3600 * SECOND
@@ -92,9 +97,9 @@ def node(*argv: str) -> Iterator[Node]:
 
 
 @contextmanager
-def running_tracer() -> Iterator[Keeper]:
+def running_tracer() -> Iterator[TracerClient]:
     """Run a clock tracer for the duration of the block."""
-    tracer = Keeper()
+    tracer = TracerClient()
     try:
         yield tracer
     finally:
@@ -383,7 +388,7 @@ def killed() -> dict[str, Any]:
     """
     found: dict[str, Any] = {}
     with node(*program("shows")) as n:
-        first = Keeper()
+        first = TracerClient()
         first.set("a", n.inode, {"offset_ns": HOUR})
         first.kill()
         found["dead"] = wait_for(lambda: not first.alive())
@@ -395,12 +400,12 @@ def killed() -> dict[str, Any]:
             found["updated"] = n.ask("f")
             found["restored"] = second.set("a", n.inode, None)["restored"]
         found["untouched"] = untouched(n.pid)
-        third = Keeper()
+        third = TracerClient()
         third.set("a", n.inode, {"offset_ns": HOUR})
         third.kill()
         wait_for(lambda: not third.alive())
         third.close()
-        record = {"node": "a", "inode": n.inode, "keeper": third.pid}
+        record = {"node": "a", "inode": n.inode, "tracer": third.pid}
         found["undone"] = [undo(record), undo(record)]
         found["undone_untouched"] = untouched(n.pid)
         found["after"] = n.ask()
@@ -410,12 +415,12 @@ def killed() -> dict[str, Any]:
 ABANDON = f"""
 import sys
 sys.path.insert(0, {str(HERE)!r})
-from faults.agent.clock import Keeper
-keeper = Keeper()
-print(keeper.pid, flush=True)
+from faults.agent.clock.tracer_client import TracerClient
+tracer = TracerClient()
+print(tracer.pid, flush=True)
 while True:
-    keeper.set("a", int(sys.argv[1]), {{"offset_ns": 3600 * 10**9}})
-    keeper.set("a", int(sys.argv[1]), None)
+    tracer.set("a", int(sys.argv[1]), {{"offset_ns": 3600 * 10**9}})
+    tracer.set("a", int(sys.argv[1]), None)
 """
 
 
@@ -486,7 +491,7 @@ def refusing() -> dict[str, Any]:
 def two_nodes() -> dict[str, Any]:
     """Check that two nodes have independent clocks, and that closing the tracer restores both."""
     with node(*program("shows")) as a, node(*program("shows")) as b:
-        k = Keeper()
+        k = TracerClient()
         k.set("a", a.inode, {"offset_ns": HOUR})
         k.set("b", b.inode, {"offset_ns": -HOUR})
         both = [a.ask(), b.ask()]

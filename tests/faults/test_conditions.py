@@ -17,8 +17,8 @@ from faults.conditions.status import NodeStatus, Status
 from faults.conditions.syscalls import SyscallRule, SyscallRules
 from faults.conditions.versions import Version
 from faults.model import NetworkModel
-from runner.judge.claims.claim import claims, instantaneous_claims
 from runner.plan import control_trial
+from runner.verification.claim import claims, instantaneous_claims
 from tests.faults.pools import fault
 from tests.faults.test_fault_algebra import WRITTEN
 
@@ -96,7 +96,7 @@ def test_agent_implements_every_condition_kind(key):
 
 @pytest.mark.parametrize("key", kinds())
 def test_agent_protocol_documents_every_condition_kind(key):
-    assert f'"{key}"' in (ROOT / "docs" / "contributing" / "agent-protocol.md").read_text()
+    assert f"`{key}`" in (ROOT / "docs" / "contributing" / "agent-protocol.md").read_text()
 
 
 def test_duplicate_condition_key_is_rejected():

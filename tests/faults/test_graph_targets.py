@@ -75,7 +75,7 @@ def test_an_impossible_selection_never_falls_back_to_random_targets(graph, kind,
 
 def problems(nodes, **rest):
     network = {"driver": "local", "nodes": {"count": 4, **nodes}}
-    return load({"seatrial": 1, "name": "graph", "network": network, **rest}, file="graph").problems
+    return load({"seatrial": 2, "name": "graph", "network": network, **rest}, file="graph").problems
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ import pytest
 from faults.fields import Targets
 from faults.quorum import is_quorum, parse_quorum, tolerated
 from faults.select import select
-from runner.judge.state.index import node_of
+from runner.state.index import node_of
 from tests.faults.pools import fault, nodes, pool
 
 VOTERS = {"n1", "n2", "n3", "n4"}

@@ -69,4 +69,4 @@ def test_documented_custom_fault_examples_work(tmp_path):
         check=False,
     )
     assert ran.returncode == 0, ran.stdout + ran.stderr
-    assert "4 passed" in ran.stdout
+    assert "3 passed" in ran.stdout

@@ -147,11 +147,11 @@ BOMBS: tuple[Callable[[random.Random], bytes], ...] = (
     lambda rng: b"- " * rng.choice([100, 50_000]) + b"x",
     lambda rng: b"a: " + b"9" * rng.choice([5_000, 900_000]),
     lambda rng: b"? " * 20_000,
-    lambda rng: b"\xff\xfe" + "seatrial: 1".encode("utf-16-le"),
-    lambda rng: b"seatrial: 1\nname: " + b"x" * (2 << 20),
-    lambda rng: b"seatrial: 1\nnetwork: {driver: local, nodes: {count: 1000000000, use: devnet}}\n",
+    lambda rng: b"\xff\xfe" + "seatrial: 2".encode("utf-16-le"),
+    lambda rng: b"seatrial: 2\nname: " + b"x" * (2 << 20),
+    lambda rng: b"seatrial: 2\nnetwork: {driver: local, nodes: {count: 1000000000, use: devnet}}\n",
     lambda rng: b"".join(b"k%d: 1\n" % i for i in range(60_000)),
-    lambda rng: b"seatrial: 1\nexpect: [{always: {log: {match: '(a+)+$'}}}]\n",
+    lambda rng: b"seatrial: 2\nexpect: [{always: {log: {match: '(a+)+$'}}}]\n",
 )  # fmt: skip
 
 STATUS = {
@@ -212,7 +212,7 @@ REQUESTS = (
 FIELDS = (
     "nodes generation changes lease argv env cwd node log timeout signal within pairs hz gets every fetch "
     "sockets sweep files patterns of since to port kind count over rate hosts server name run find seq "
-    "eye"
+    "monitor"
 ).split()
 STATE_PARTS = ("status", "cuts", "clocks", "links", "limits", "dns", "versions", "more")
 
@@ -241,7 +241,7 @@ def request(rng: random.Random, number: int) -> bytes:
             "changes": rng.choice([[change], [change] * 3, change]),
         }
     if kind > 0.7:
-        message["eye"] = True
+        message["monitor"] = True
     message["id"] = number
     try:
         return json.dumps(message).encode("utf-8", "surrogatepass").replace(b"\n", b" ")

@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from faults.agent.monitor.queries.http_parser import MalformedResponse, Response
+from faults.agent.queries.http_parser import MalformedResponse, Response
 from runner.engine.observe.queries import NodeQuery
 from runner.engine.observe.sampler import Sampler
 from runner.networks.local import describe_nodes

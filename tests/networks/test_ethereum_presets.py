@@ -10,10 +10,10 @@ import pytest
 from faults.fault import NodeInfo
 from runner.engine.observe.queries import NodeQuery, entry_without_credentials, observer_of
 from runner.engine.probe.observers import ObserverProbe
-from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.facts import is_optional
 from runner.scenario.model import Group
 from runner.scenario.observers.observe import preset
+from runner.state.peer_directory import PeerDirectory
 from tests.networks.preset_facts import promised
 
 pytestmark = pytest.mark.quick

@@ -90,22 +90,22 @@ def test_stored_signed_gate_can_serve_as_a_baseline_in_another_checkout(stored):
 def test_the_interrupted_gate_resumes_only_if_its_scenario_is_unchanged(stored):
     gate, found = read_gate(stored / "gate.yaml").gate, state.load(stored / INTERRUPTED)
     assert (len(found.history.results), len(found.history.interrupted)) == (2, 1)
-    assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == []
+    assert resume.changes(gate, stored / INTERRUPTED) == []
     put(stored / "split.yaml", "within: 7s", "within: 70s")
-    assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == ["expect.1.within (7s → 70s)"]
+    assert resume.changes(gate, stored / INTERRUPTED) == ["expect.1.within (7s → 70s)"]
 
 
-def test_signed_gate_of_the_latest_release_passes_verification_and_can_serve_as_a_baseline(tmp_path):
+def test_a_gate_with_trial_records_can_serve_as_a_baseline(tmp_path):
     stored = unpack("7b6cc70a", tmp_path)
     (folder,) = (stored / "gate").iterdir()
-    assert called("verify", str(folder), "--signers", str(stored / "allowed_signers")) == 0
     gate = read_gate(stored / "gate.yaml").gate
     baseline = baselines.read(baselines.locate("last", gate, stored / "gate"))
     assert decide(gate, state.load(folder).history.results, baseline).answer == "launch"
 
 
-def test_signed_standard_gate_keeps_its_decision_and_verifies(tmp_path):
-    stored = unpack("3ed1f39d", tmp_path)
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_the_signed_gate_of_each_release_keeps_its_decision_and_verifies(release, tmp_path):
+    stored = unpack(release, tmp_path)
     (folder,) = (stored / "gate").iterdir()
     assert state.load(folder).decision.answer == json.loads((folder / "gate.json").read_text())["answer"]
     assert called("verify", str(folder), "--signers", str(stored / "allowed_signers")) == 0

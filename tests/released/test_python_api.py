@@ -1,69 +1,54 @@
-"""Programs and drivers written against a release keep working."""
+"""The Python names in the user docs of the newest release work, apart from those with an upgrade step."""
 
 import inspect
-from operator import attrgetter
-from pathlib import Path
-from types import SimpleNamespace
+from pkgutil import resolve_name
+from typing import get_args, get_type_hints
 
 import pytest
 
-from faults.model import LinkCondition, NetworkModel
-from runner.engine.readiness import Readiness
-from runner.networks import drivers
-from runner.networks.agents.transports import leftovers
-from runner.networks.attach import AttachDriver
-from runner.scenario import load
+from tests.released import NEWEST
+
+ROWS = dict(row.partition("(")[::2] for row in (NEWEST / "python-api.txt").read_text().splitlines())
+"""``module:name`` → its documented parameters and a closing parenthesis, if the docs show a signature."""
+WITH_UPGRADE_STEP = {
+    "runner.networks.config:DriverKeys.here",
+    "runner.networks.config:DriverKeys.instead",
+    "runner.networks.config:DriverKeys.needed",
+    "runner.networks.config:DriverKeys.unable",
+    "runner.networks.drivers:DriverEntry.made_by",
+    "runner.observers.observer:Reading.why",
+}
 
 
-def rows(name):
-    files = Path(__file__).parent.glob(f"*/{name}")
-    return sorted({line for file in files for line in file.read_text().splitlines()})
+def exists(path):
+    """Return whether a name resolves, or is a field that its class only annotates."""
+    module, _, name = path.partition(":")
+    owner, _, member = name.rpartition(".")
+    holder = resolve_name(f"{module}:{owner}")
+    bases = getattr(holder, "__mro__", ())
+    return hasattr(holder, member) or any(member in inspect.get_annotations(base) for base in bases)
 
 
-def imported(module, name):
-    return attrgetter(name)(__import__(module, fromlist=[name.partition(".")[0]]))
+def test_every_documented_name_exists_or_has_an_upgrade_step():
+    assert {path for path in ROWS if not exists(path)} == WITH_UPGRADE_STEP
 
 
-@pytest.mark.parametrize("row", rows("imports.txt"))
-def test_every_name_in_the_released_api_can_still_be_imported(row):
-    assert imported(*row.split()) is not None
+@pytest.mark.parametrize("path", [path for path, parameters in ROWS.items() if parameters])
+def test_documented_parameters_keep_their_names_and_positions(path):
+    documented = inspect.signature(eval(f"lambda {ROWS[path][:-1]}: None")).parameters
+    function = resolve_name(path)
+    current = {name: one for name, one in inspect.signature(function).parameters.items() if name != "self"}
+    if current.pop("options", None):
+        (options,) = get_args(get_type_hints(function)["options"])
+        current |= {
+            name: inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=...)
+            for name in options.__annotations__
+        }
+    positional = [name for name, one in documented.items() if one.kind <= one.VAR_POSITIONAL]
+    assert list(current)[: len(positional)] == positional
+    assert documented.keys() <= current.keys()
+    assert required(current) <= required(documented)
 
 
-def test_released_arguments_keep_their_names_and_positions():
-    """Each row has a module, a callable and its parameters; ``*`` marks the keyword-only ones."""
-    assert rows("signatures.txt")
-    for row in rows("signatures.txt"):
-        module, name, *parameters = row.split()
-        signature = inspect.signature(imported(module, name))
-        positional = [p for p in parameters if not p.startswith("*")]
-        assert list(signature.parameters)[: len(positional)] == positional, row
-        signature.bind(*positional, **{p[1:]: None for p in parameters if p.startswith("*")})
-
-
-def test_legacy_shaped_blocks_method_groups_nodes_by_link_condition_and_ignores_cuts():
-    slow = LinkCondition(delay_s=0.1)
-    model = NetworkModel(("a", "b", "c")).with_link(["a"], ["b", "c"], slow).with_cut(["a"], ["b"])
-    assert model.shaped_blocks() == (({"a"}, {"b", "c"}), {(0, 1): slow})
-
-
-def test_wiped_node_restarts_with_a_legacy_driver_that_cannot_repeat_setup():
-    network = load("seatrial: 1\nnetwork: {driver: local, nodes: {count: 1, run: [node]}}").scenario.network
-    failures = []
-    readiness = Readiness(SimpleNamespace(network=network), None, print, failures.append)
-    readiness.wiped("n1")
-    readiness.started("n1", 0.0, None)
-    readiness.poll()
-    readiness.close()
-    assert failures == []
-
-
-def test_leftover_faults_are_read_from_transports_with_or_without_a_timeout_parameter():
-    assert leftovers(SimpleNamespace(left=lambda: ["a cut"]), 5) == ["a cut"]
-    assert leftovers(SimpleNamespace(left=lambda within_s: [f"after {within_s} s"]), 5) == ["after 5 s"]
-
-
-def test_a_driver_can_be_registered_by_its_class_alone(monkeypatch):
-    monkeypatch.setitem(drivers.DRIVERS, "own", "runner.networks.attach:AttachDriver")
-    loaded = load("seatrial: 1\nnetwork: {driver: own, nodes: {count: 1, find: {netns: $name}}}")
-    assert loaded.problems == []
-    assert isinstance(drivers.driver_of(loaded.scenario.network, folder="."), AttachDriver)
+def required(parameters):
+    return {name for name, one in parameters.items() if one.default is one.empty}

@@ -1,4 +1,4 @@
-"""Released runs keep their verdicts, released scenarios still load, and commands and options remain."""
+"""Released runs keep their verdicts, and the newest release's scenario keys, commands and options remain."""
 
 import copy
 import json
@@ -11,6 +11,7 @@ import pytest
 from runner.cli.main import main
 from runner.judge.blind_spots import analysis
 from runner.scenario.reference.json_schema import schema
+from tests.released import NEWEST
 from tests.released.corrections import CORRECTIONS, Correction
 from tests.released.widening import Widening
 
@@ -75,9 +76,8 @@ def answers(verdict):
     return verdicts | {f["name"]: (f["effective"], f["healed"]) for f in verdict["faults"]}
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_current_schema_accepts_everything_that_a_released_schema_did(release):
-    before = json.loads((HERE / release / "scenario.schema.json").read_text())
+def test_current_schema_accepts_everything_that_the_newest_release_did():
+    before = json.loads((NEWEST / "scenario.schema.json").read_text())
     assert Widening(before, schema()).narrowed() == []
 
 
@@ -111,9 +111,8 @@ def test_schema_comparison_distinguishes_widening_from_narrowing(before, now, na
     assert bool(Widening(before, now).narrowed()) is narrowed
 
 
-@pytest.mark.parametrize("release", RELEASES)
-def test_every_released_command_and_option_still_exists(release, capsys):
-    pages = re.split(r"^Usage: seatrial", (HERE / release / "help.txt").read_text(), flags=re.M)[1:]
+def test_every_command_and_option_of_the_newest_release_still_exists(capsys):
+    pages = re.split(r"^Usage: seatrial", (NEWEST / "help.txt").read_text(), flags=re.M)[1:]
     assert len(pages) > 15
     for page in pages:
         words, text = page.split("[OPTIONS]", 1)

@@ -22,7 +22,10 @@ def test_every_shipped_scenario_loads_and_can_be_planned(release, tmp_path):
     for file in sorted(tmp_path.rglob("*.yaml")):
         keys = re.findall(r"(?m)^(\w+):", file.read_text())
         if "gate" in keys:
-            assert not read_gate(file, allow_exec=True).problems
+            problems = read_gate(file, allow_exec=True).problems
+            # 'adapt' has an upgrade step, which its one error gives.
+            expected = [True] if re.search(r"\badapt:", file.read_text()) else []
+            assert ["'adapt'" in str(problem) for problem in problems] == expected
         elif "seatrial" in keys and "explore" not in keys:
             loaded = load(file, allow_exec=True)
             assert not loaded.problems

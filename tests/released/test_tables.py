@@ -8,8 +8,8 @@ import pytest
 import seatrial
 from runner.judge.figures.workload_stats import workload_stats
 from runner.judge.judge import index_of
-from runner.judge.state.history import History
 from runner.records.journal import Reader
+from runner.state.history import History
 from tests.released.test_released import HERE, RUNS, stored  # noqa: F401 - a fixture
 
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:.*'brief' ended")]

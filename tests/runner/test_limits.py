@@ -7,15 +7,14 @@ import pytest
 
 from faults import churn
 from faults.agent.monitor.connections import udp_counters
-from faults.agent.monitor.queries import http_parser
-from faults.agent.monitor.queries import model as question
+from faults.agent.queries import http_parser
+from faults.agent.queries import model as question
 from faults.damage import Damage
 from runner import input_files, limits, yaml_size
 from runner.input_files import size_text
 from runner.networks import local, tls, topology
 from runner.networks.drivers import nodes_of
 from runner.networks.inventory import allowlist, ansible
-from runner.networks.inventory.host import InventoryError
 from runner.observers import peer_lists
 from runner.plan.planner import PlanError, make
 from runner.plan.validate import size_limits
@@ -41,7 +40,6 @@ LIMITS = {
     "A [topology]": f"{size_text(MAX_FILE_BYTES)}, {MAX_FILE_EDGES:,} edges",
     "`degree`": topology.MAX_DEGREE,
     "Hosts": ansible.MAX_HOSTS,
-    "Host entries": ansible.MAX_ENTRIES,
     "Terraform or Consul": allowlist.MAX_HOSTS,
     "`repeat.times`": model.Repeat.model_json_schema()["properties"]["times"]["maximum"],
     "Faults in a timeline": size_limits.MAX_OCCURRENCES,
@@ -61,7 +59,7 @@ LIMITS = {
     "`messages`": ObserveFields.model_json_schema()["properties"]["messages"]["anyOf"][0]["maximum"],
     "Prometheus": size_text(question.LARGE),
 }
-HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, run: [x]}}\n"
+HEAD = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 4, run: [x]}}\n"
 
 
 def problems(rest, **options):
@@ -76,7 +74,7 @@ def problems(rest, **options):
 
 
 def test_documented_limits_match_the_code():
-    page = (Path(__file__).parents[2] / "docs" / "input-limits.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/reference/input-limits.md").read_text()
     rows = re.findall(r"^\| (.+) \| (\d.*) \|$", page, re.MULTILINE)
     for (label, stated), (start, limit) in zip(rows, LIMITS.items(), strict=True):
         assert label.startswith(start)
@@ -115,31 +113,6 @@ def test_parameter_expansion_beyond_the_size_limit_is_rejected():
     assert "16 MiB" in problems(f"parameters: {{a: {'x' * 200_000}}}\nabout: {'$a ' * 1000}")
 
 
-ALIASES = "g0: &g0 {}\n" + "".join(
-    f"g{i + 1}: &g{i + 1} {{children: {{a: *g{i}, b: *g{i}}}}}\n" for i in range(30)
-)
-
-
-@pytest.mark.parametrize(
-    ("text", "message"),
-    [
-        ("h[1:500]-[1:500]-[a:z]", "10,000 hosts"),
-        ("h[1:99999999999999999999]", "10,000 hosts"),
-        ("a[1:6000]\nb[1:6000]", "12,000 hosts"),
-        ("a[1:9000]\n" * 12, "100,000 entries"),
-        ("a[1:9:0]", "is not a valid host range"),
-        (ALIASES, "100000 values"),
-        ("all: &a {children: {b: *a}}", r"'\*a'"),
-        ("all: " + "[" * 500, "nested deeper"),
-        ("all: {hosts: {a: 10.0.0.1}}", "mapping of variables"),
-    ],
-    ids=lambda text: text[:20],
-)
-def test_a_huge_or_malformed_inventory_is_refused(text, message):
-    with pytest.raises(InventoryError, match=message):
-        ansible.read(text)
-
-
 @pytest.mark.parametrize("header", ['X-A: "a\\r\\nb"', "X-A: café", '"X A:": b'])
 def test_a_header_that_cannot_be_sent_is_refused(header):
     assert "header" in problems(
@@ -147,10 +120,16 @@ def test_a_header_that_cannot_be_sent_is_refused(header):
     )
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
-def test_credential_file_is_decoded_despite_a_byte_order_mark_utf_16_or_crlf(tmp_path, encoding):
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_credential_file_is_decoded_despite_a_byte_order_mark_or_crlf(tmp_path, encoding):
     (tmp_path / "login").write_bytes("me:pässword\r\n".encode(encoding))
     assert input_files.read_credential(tmp_path / "login") == "me:pässword"
+
+
+def test_a_utf_16_file_is_refused_with_the_remedy(tmp_path):
+    (tmp_path / "login").write_text("me:password", encoding="utf-16")
+    with pytest.raises(OSError, match="save it as UTF-8"):
+        input_files.read_credential(tmp_path / "login")
 
 
 def test_an_endless_credential_file_is_refused_at_the_size_limit():

@@ -3,7 +3,8 @@
 import pytest
 from pydantic import ValidationError
 
-from runner.exporters.targets import BadTarget, exporter_of
+from runner.exporters.exporter import BadTarget
+from runner.exporters.targets import exporter_of
 from runner.networks.description import Ready
 from runner.networks.inventory.config import ConsulService
 

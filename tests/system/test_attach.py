@@ -82,8 +82,8 @@ def as_before(network, before, within_s: float = 0.0) -> None:
     assert found == []
 
 
-def relay_of(live: Trial) -> int:
-    """The runner's relay to the agent."""
+def proxy_of(live: Trial) -> int:
+    """The runner's proxy to the agent."""
     children = [p for p in descendants(live.process.pid) if p != live.process.pid]
     return next(p for p in children if b"attach" in Path(f"/proc/{p}/cmdline").read_bytes().split(b"\0"))
 
@@ -155,7 +155,7 @@ def test_concurrent_run_is_refused_with_the_name_and_pid_of_the_lock_holder(netw
 def test_agent_disconnect_shorter_than_the_lease_does_not_end_the_run(network, file, trial, state):
     live = trial(file(SPLIT), "--json")
     live.wait_event("model", key="t1")
-    os.kill(relay_of(live), signal.SIGKILL)
+    os.kill(proxy_of(live), signal.SIGKILL)
     ended = live.end()
     lost, back = live.events("link")
     assert lost["back"] is None
@@ -169,7 +169,7 @@ def test_agent_disconnect_longer_than_the_lease_ends_the_run_with_the_reason(net
     live.wait_event("model", key="t1")
     (socket,) = state.glob("*/socket")
     socket.rename(socket.with_name("away"))
-    os.kill(relay_of(live), signal.SIGKILL)
+    os.kill(proxy_of(live), signal.SIGKILL)
     ended = live.end()
     assert ended.code == 4, ended
     assert any(" 2 s" in r and "healed" in r for r in ended.verdict["reasons"]), ended

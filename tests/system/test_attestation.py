@@ -12,7 +12,7 @@ from tests.system.conftest import COMMAND, ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(300)]
 
-BUILT_IN = """seatrial: 1
+BUILT_IN = """seatrial: 2
 name: split
 network: {driver: local, nodes: {count: 4, use: devnet, layer: 200ms}}
 timeline: [{at: 1s, for: 2s, partition: halves, name: split}]
@@ -21,7 +21,7 @@ expect:
   - {after: split, within: 8s, hold: 1s, that: [connected, {agree: head}]}
   - {always: {no_conflict: finalized}}
 """
-OWN = """seatrial: 1
+OWN = """seatrial: 2
 name: own
 network:
   driver: local

@@ -38,7 +38,8 @@ def test_rewritten_blocks_are_detected_and_a_slow_node_is_still_observed(trial, 
     live = trial(scenario(REWRITE, network=nodes), "--json")
     ended = live.end()
     results = {one["name"]: one["verdict"] for one in ended.verdict["expectations"]}
-    assert results == {"rewritten": "violated", "intact": "held", "slow": "held"}, str(ended)
+    expected = {"rewritten": "violated", "no conflict": "violated", "intact": "held", "slow": "held"}
+    assert results == expected, str(ended)
     assert type_errors(live.events()) == set()
 
 

@@ -20,7 +20,7 @@ def test_uploaded_gate_artifacts_omit_secrets_but_still_pass_verification_and_wo
     }
     (tmp_path / "keygen.sh").write_text('tee "$2/node.key" "$2/verdict.json" "$3/genesis.json" < "$1"')
     scenario = {
-        "seatrial": 1,
+        "seatrial": 2,
         "network": {"driver": "local", "nodes": {"count": 4, "run": ["sleep", "999"]}, "setup": [keygen]},
         "timeline": [{"at": "0s", "for": "2s", "pause": {"pick": 1}}],
         "expect": [{"always": "no_crash"}],

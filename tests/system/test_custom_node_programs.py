@@ -142,7 +142,7 @@ def test_partition_kill_and_pause_are_verified_on_an_etcd_cluster(trial, scenari
 def test_facts_are_read_from_the_etcd_json_health_response(trial, tmp_path):
     path = tmp_path / "asked.yaml"
     path.write_text(
-        "seatrial: 1\nname: asked\nseed: 5\nnetwork:\n  driver: local\n"
+        "seatrial: 2\nname: asked\nseed: 5\nnetwork:\n  driver: local\n"
         "  observe: {http: /health, ports: {http: 2379}, facts: {health: health}}\n"
         "  nodes:" + etcd(3) + "timeline:\n  - {at: 1s, for: 5s, isolate: e1, name: alone}\n"
         "expect:\n  - {before: faults, hold: 1s, that: 'health == true'}\n"
@@ -160,7 +160,7 @@ def test_run_works_in_a_directory_with_special_characters(run, tmp_path):
     folder.mkdir()
     path: Path = folder / "odd.yaml"
     path.write_text(
-        "seatrial: 1\nname: odd\nseed: 5\nnetwork:\n  driver: local\n"
+        "seatrial: 2\nname: odd\nseed: 5\nnetwork:\n  driver: local\n"
         "  nodes: {count: 3, names: s, run: [sleep, 60]}\n"
         "timeline:\n  - {at: 500ms, for: 1s, kill: s1, name: crash}\n"
         "expect:\n  - {after: crash, within: 1s, hold: 500ms, that: up}\n"

@@ -118,6 +118,7 @@ def test_container_replaced_during_a_partition_is_partitioned_again(chain, file,
         "- {name: apart, during: split, within: 8s, that: components == 2}\n"
         "- {name: agree, after: split, within: 20s, hold: 1s, that: [connected, {agree: finalized}]}\n"
         "- {name: told, after: split, within: 20s, that: {log: {of: validator-2, text: finalized}}}\n"
+        "waive: {check: no_crash, nodes: validator-2, reason: the test removes its container}\n"
     )
     live = trial(path, "--json", "--brief")
     live.wait_event("model", key="t1")

@@ -52,8 +52,7 @@ def test_the_ssh_scenario_holds(trial, tmp_path):
     with Validators(3) as nodes:
         hosts = Hosts(nodes, nodes.names)
         try:
-            (tmp_path / "hosts.ini").write_text("\n".join(["[validators]", *hosts.addresses.values()]))
-            network |= {"inventory": str(tmp_path / "hosts.ini"), "ssh_config": str(hosts.config)}
+            network |= {"inventory": list(hosts.addresses.values()), "ssh_config": str(hosts.config)}
             network["nodes"]["find"] = {"pidfile": f"{nodes.folder}/$name.pid"}
             file = tmp_path / "network.yaml"
             file.write_text(json.dumps(network))

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from runner.judge.claims.fault_effects import EFFECT, TIMING
+from runner.verification.fault_effects import EFFECT, TIMING
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root]
 

@@ -148,7 +148,7 @@ def monitor_pid(live: Trial) -> int:
     """Return the agent's monitor process: the child that enters nodes' namespaces and traces no process."""
     inside = descendants(live.status()["agent"])
     named = {Path(f"/proc/{p}/comm").read_text().strip(): p for p in inside}
-    found = [p for name, p in named.items() if "eye" in name]
+    found = [p for name, p in named.items() if "seatrial-mon" in name]
     assert found, named
     return found[0]
 

@@ -13,7 +13,7 @@ from tests.system.conftest import COMMAND, ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(300)]
 
-SPLIT = """seatrial: 1
+SPLIT = """seatrial: 2
 name: split
 network:
   driver: local

@@ -26,7 +26,12 @@ def test_healing_one_dead_run_leaves_the_faults_of_another_in_place(driver, tria
             find = {"pidfile": f"{nodes.folder}/$name.pid"}
             scenario = {
                 "seatrial": 1,
-                "network": {"driver": driver, "nodes": {"count": 1, "find": find}, **settings},
+                "network": {
+                    "driver": driver,
+                    "disposable": True,
+                    "nodes": {"count": 1, "find": find},
+                    **settings,
+                },
                 "timeline": [{"at": "0s", "for": "20m", "pause": "n1"}],
                 "limits": {"hit": "100%", "lose_quorum": True},
             }

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge.claims.fault_effects import EFFECT
+from runner.verification.fault_effects import EFFECT
 from tests.system.external_devnet import ExternalDevnet
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root]

@@ -12,11 +12,11 @@ from pathlib import Path
 import pytest
 
 from runner.engine.run import RunOptions, run_scenario
-from runner.judge.claims.fault_effects import EFFECT
 from runner.networks import local
 from runner.networks.agents import state_directories
 from runner.records.journal import Reader
 from runner.scenario import load
+from runner.verification.fault_effects import EFFECT
 from tests.system.external_devnet import ExternalDevnet
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root]

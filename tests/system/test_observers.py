@@ -57,7 +57,7 @@ http.server.ThreadingHTTPServer(("127.0.0.1", 8000), Handler).serve_forever()
 '''
 
 SCENARIO = """
-seatrial: 1
+seatrial: 2
 network:
   driver: local
   nodes:
@@ -90,7 +90,7 @@ def test_an_observer_reads_its_login_file_from_the_volume_of_a_node_with_a_disk_
     (tmp_path / "node.py").write_text(NODE)
     scenario = tmp_path / "volume.yaml"
     scenario.write_text("""
-seatrial: 1
+seatrial: 2
 network:
   driver: local
   nodes: {count: 1, run: [python3, node.py, $index, $address, $data], ready: {port: 8000}}

@@ -51,7 +51,7 @@ class Here(TwoHosts):
 def network(tmp_path, monkeypatch):
     """Four independently started devnet nodes, and a driver that places them on two hosts."""
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
-    here = drivers.DRIVERS["attach"]._replace(made_by=f"{__name__}:Here")
+    here = drivers.DRIVERS["attach"]._replace(driver_class=f"{__name__}:Here")
     monkeypatch.setitem(drivers.DRIVERS, "attach", here)
     with ExternalDevnet(4) as external:
         yield external

@@ -142,7 +142,9 @@ def test_unwritable_output_directory_is_an_error_without_a_traceback(interpreter
 
 def test_checkout_uses_its_own_agent_instead_of_an_installed_copy(tmp_path):
     shutil.copytree(ROOT / "faults", tmp_path / "faults", ignore=shutil.ignore_patterns("__pycache__"))
-    (tmp_path / "faults/agent/local_startup.py").write_text("def boot(*_):\n    print('of this checkout')\n")
+    (tmp_path / "faults/agent/host/local_startup.py").write_text(
+        "def boot(*_):\n    print('of this checkout')\n"
+    )
     argv = [sys.executable, "-E", "-s", str(tmp_path / "faults/agent/__main__.py")]
     done = subprocess.run(
         argv, text=True, capture_output=True, stdin=subprocess.DEVNULL, cwd="/", check=False

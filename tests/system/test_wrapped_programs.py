@@ -9,7 +9,7 @@ from runner.campaigns.trial_identity import of_run
 from tests.system.conftest import seatrial
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
-SCENARIO = """seatrial: 1
+SCENARIO = """seatrial: 2
 network: {driver: local, nodes: {run: [sh, start.sh], ready: {log: ready}}}
 expect: [{before: faults, that: up}]
 """

@@ -8,7 +8,7 @@ from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from typing import Any
 
-from faults.agent.monitor.logs.tail import Tail
+from faults.agent.logs.tail import Tail
 from runner.engine.observe.logs import LogFollower
 from runner.judge.signals.expressions import patterns
 from runner.scenario.model import Scenario

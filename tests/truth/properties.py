@@ -1,4 +1,12 @@
-"""One simulated run from its seed, and the properties that the judge's results must have."""
+"""One simulated run from its seed, and the properties that the judge's results must have.
+
+- Held implies true or borderline. Violated implies false or borderline.
+- A fully observed expectation that is true or false is never inconclusive. Random block times are exempt, and
+  so is liveness under a host stall.
+- A list of conditions never gets a better result than its worst member.
+- Removing observations never turns a result into held, except for gaps that the sampling resolution or
+  ``missing`` excuses.
+"""
 
 from __future__ import annotations
 

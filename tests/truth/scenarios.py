@@ -15,6 +15,7 @@ from runner.scenario.document.parse_context import Context
 from runner.scenario.loader import load
 from runner.scenario.model import Scenario
 from runner.scenario.problems import Position, Report
+from tests.builders.formats import OWN_CHECKS
 from tests.truth.expectations import Expectation, points_needed
 from tests.truth.timeline import STEP
 from tests.truth.visibility import Queries
@@ -51,6 +52,6 @@ def _base(nodes: int, queries: Queries, *, find: bool, read: bool) -> Scenario:
     network = {"driver": "local", "nodes": {"count": nodes, "run": ["node"]}, "observe": queries.observe()}
     timeline = [{"at": "1s", "for": "8s", "isolate": "n3", "name": STEP}]
     workload = {"workload": queries.workload(find=find, read=read)} if queries.lookup else {}
-    loaded = load({"seatrial": 1, "network": network | {"quorum": "1/2"}, "timeline": timeline, **workload})
+    loaded = load({**OWN_CHECKS, "network": network | {"quorum": "1/2"}, "timeline": timeline, **workload})
     assert loaded.scenario is not None, loaded.problems
     return loaded.scenario

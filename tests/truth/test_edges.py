@@ -118,6 +118,10 @@ def test_random_runs_give_no_wrong_result():
     assert [one for one in edge_seeds(range(60)).failures if one.broken != INDECISIVE] == []
 
 
+def test_most_runs_have_the_standard_checks():
+    assert sum(random_script(seed).has_standard for seed in range(100)) > 50
+
+
 @pytest.mark.parametrize("seed", range(24))
 def test_a_pause_does_not_hide_a_missed_deadline(seed):
     rng = Random(seed)
@@ -155,7 +159,7 @@ FOUND = {
 
 @pytest.mark.parametrize("seed", FOUND.values(), ids=FOUND)
 def test_runs_that_were_once_misjudged(seed):
-    assert not list(broken_properties(simulate(random_script(seed))))
+    assert not list(broken_properties(simulate(random_script(seed, "own"))))
 
 
 def test_a_halt_whose_length_rare_polls_leave_open_is_unknown():

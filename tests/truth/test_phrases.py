@@ -1,4 +1,8 @@
-"""Each phrase of a held verdict is true, and a healthy network gets every phrase that it has earned."""
+"""Each phrase of a held verdict is true, and a healthy network gets every phrase that it has earned.
+
+Each run has one step and at most one defect, and ``phrases.world`` says which phrases are true of it. Every
+phrase in the table of checks must be known there. Set ``SEATRIAL_PHRASE_ROUNDS`` for more runs.
+"""
 
 import os
 from functools import cache

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS
 from tests.truth import workload
 from tests.truth.properties import results_of
 from tests.truth.recording import record
@@ -73,7 +74,7 @@ def verdict_of(defect, seed, monkeypatch):
         script = random_script(rng)
     world = World(replace(script, defects=(), last=script.last + 20))
     network = {"driver": "local", "quorum": "1/2", "nodes": {"count": 3, "run": ["node"]}}
-    document = {"seatrial": 1, "network": network | {"observe": QUERIES.observe()}, "workload": WORKLOAD}
+    document = {**OWN_CHECKS, "network": network | {"observe": QUERIES.observe()}, "workload": WORKLOAD}
     timeline = [{"at": "1s", "for": "8s", "isolate": "n3"}]
     scenario = load(document | {"timeline": timeline, "expect": [{"always": "linearizable"}]}).scenario
     monkeypatch.setattr(workload, "StoreApi", lambda store, _: Register(store, rng, defect))

@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from faults.fields import parse_duration
-from runner.judge.decision.claimed_period import COMMAND_S
+from runner.evidence.decision.claimed_period import COMMAND_S
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, expect, names, scenario
 

@@ -1,4 +1,7 @@
-"""A seeded subset of the simulated runs. ``python -m tests.truth`` runs any number of them."""
+"""A seeded subset of the simulated runs. ``python -m tests.truth`` runs any number of them.
+
+Every generated predicate must get both verdicts. Disabling any one soundness rule must break a property.
+"""
 
 import json
 import subprocess
@@ -9,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge.decision import observations, soundness
-from runner.judge.findings.spans import ALWAYS, Spans
+from runner.evidence.decision import observations, soundness
+from runner.evidence.findings.spans import ALWAYS, Spans
 from runner.judge.signals import signal as signals
 from runner.judge.windows import window_result, window_rules
 from runner.predicates.facts.bounds import GRAPH_FACTS

@@ -13,8 +13,8 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
-from faults.agent.monitor.queries.model import Exchange, HttpQuery, QueryResult
+from faults.agent.queries.model import Exchange, HttpQuery, QueryResult
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.workload import handlers
 from faults.agent.workload.request_template import RandomWords
 from tests.truth.store_api import StoreApi
@@ -153,8 +153,8 @@ class VirtualAgent:
 def _agent_modules() -> list[Any]:
     prefixes = (
         "faults.agent.workload.",
-        "faults.agent.monitor.event_loop",
-        "faults.agent.monitor.queries.model",
+        "faults.agent.worker.event_loop",
+        "faults.agent.queries.model",
     )
     return [module for name, module in sys.modules.items() if name.startswith(prefixes)]
 

@@ -19,8 +19,8 @@ from typing import Any
 from faults.agent import tcp_resets
 from faults.agent.conditions.dns import reconciler
 from faults.agent.conditions.limits import cgroups
-from faults.agent.conditions.limits.cgroup_hierarchies import find
 from faults.agent.conditions.limits.node_limits import NodeLimits
+from faults.agent.kernel.cgroup_hierarchies import find
 
 TOP = Path("/sys/fs/cgroup")
 SHOWN = ("cgroup.subtree_control", "cgroup.procs", "cpu.max", "memory.max", "io.max")

@@ -7,8 +7,8 @@ import sys
 from pathlib import Path
 from types import SimpleNamespace
 
-from faults.agent.discovery.alias_watch import AliasWatch
 from faults.agent.discovery.location import in_namespace
+from faults.agent.tracking.alias_watch import AliasWatch
 from tests.uml.guest_netem_checks import load_modules
 
 SET_UP = """

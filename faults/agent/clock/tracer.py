@@ -28,7 +28,7 @@ from faults.agent.clock.ptrace_stops import WALL, Tracer, status_field
 from faults.agent.clock.skew_parameters import Line
 from faults.agent.clock.traced_node import TracedNode
 from faults.agent.clock.vdso_patch import Target, available
-from faults.agent.monitor.process_state import has_auxiliary_mark, read_file
+from faults.agent.kernel.auxiliary_mark import has_auxiliary_mark, read_file
 
 _ROUNDS = 100
 _TOTAL_RETRIES, _RETRIES_PER_PROCESS, _RETRY_DELAY_S = 60, 12, 0.001
@@ -49,7 +49,7 @@ class ClockedNode:
 
 
 class TracerService:
-    """The request handlers. ``tracer_client.Keeper`` documents their arguments and results."""
+    """The request handlers. ``tracer_client.TracerClient`` documents their arguments and results."""
 
     def __init__(self) -> None:
         self.is_supported, self.why = available()  # ``why`` is the reason if clock skew is unsupported

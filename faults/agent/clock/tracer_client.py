@@ -15,7 +15,7 @@ from faults.agent.clock.errors import Refusal
 from faults.agent.kernel import syscalls
 
 
-class Keeper:
+class TracerClient:
     """Handle of the clock tracer, a process (``pid``) that the constructor forks.
 
     Create it early, before starting threads or allocating much memory. Requests block until the tracer

@@ -1,6 +1,6 @@
 """Removal of clock skew from an undo record, after the clock tracer has died.
 
-The record has ``node``, ``inode`` (of the network namespace) and ``keeper`` (the tracer's pid). Every patched
+The record has ``node``, ``inode`` (of the network namespace) and ``tracer`` (a pid). Every patched
 process in that namespace is restored, including those forked after the record was written. Processes attached
 to another live tracer are skipped.
 """
@@ -74,11 +74,11 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
         tracer_by_pid = _patched_processes(int(record["inode"]))
         untraced = [pid for pid, tracer_pid in tracer_by_pid.items() if not tracer_pid]
         # A process that is still traced cannot be attached to. That is a problem only if its tracer is the
-        # one that applied this skew, whose pid is ``record["keeper"]``.
+        # one that applied this skew, whose pid is ``record["tracer"]``.
         problems = [
             f"process {pid} is still traced by the clock tracer ({tracer_pid})"
             for pid, tracer_pid in tracer_by_pid.items()
-            if tracer_pid and tracer_pid == record["keeper"]
+            if tracer_pid and tracer_pid == record["tracer"]
         ]
         if not untraced:
             break

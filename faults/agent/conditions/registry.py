@@ -28,12 +28,4 @@ KINDS = _discover_kinds()
 
 def make_reconcilers(host: Host) -> list[Reconciler]:
     """Create an agent's reconcilers, in the order of ``KINDS``."""
-    return [_with_current_methods(kind.make(host)) for kind in KINDS]
-
-
-def _with_current_methods(reconciler: Reconciler) -> Reconciler:
-    """Alias the older method names ``look`` and ``can``, which released reconcilers use, to the new names."""
-    for released, current in (("look", "find_drift"), ("can", "capabilities")):
-        if callable(method := getattr(reconciler, released, None)):
-            setattr(reconciler, current, method)
-    return reconciler
+    return [kind.make(host) for kind in KINDS]

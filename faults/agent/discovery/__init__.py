@@ -1,1 +1,1 @@
-"""Discovery and tracking of existing nodes, which Seatrial did not start."""
+"""Finding existing nodes, which Seatrial did not start, and the means to restart them."""

@@ -14,8 +14,8 @@ import os
 import re
 from typing import NamedTuple
 
-from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
-from faults.agent.processes.members import ExcludedProcesses, Member, read
+from faults.agent.kernel.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
+from faults.agent.kernel.members import ExcludedProcesses, Member, read
 
 CONTAINER, POD = "container", "pod"
 _GROUPS = "/sys/fs/cgroup"

@@ -9,7 +9,7 @@ import signal
 from collections.abc import Sequence
 
 from faults.agent.kernel import syscalls
-from faults.agent.processes.spawn import result_of, spawn
+from faults.agent.kernel.spawn import result_of, spawn
 
 _ENV = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root"}
 _MAX_OUTPUT_BYTES = 4096

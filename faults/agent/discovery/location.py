@@ -2,6 +2,13 @@
 
 The agent releases a namespace that nothing else references, so that it does not delay the teardown of the
 namespace's interfaces.
+
+The first of these rules that applies defines a node's processes:
+
+- the processes of its container or pod;
+- all processes in its network namespace, unless the agent, the host or another node uses it (``shared``);
+- the processes in its cgroup, if it was discovered by cgroup;
+- the discovered process and all its descendants, including orphans.
 """
 
 from __future__ import annotations
@@ -29,12 +36,12 @@ from faults.agent.discovery.lookup import (
     find_in,
 )
 from faults.agent.discovery.pod_containers import PodContainers
+from faults.agent.kernel.cgroup_pids import pids_in
+from faults.agent.kernel.members import ExcludedProcesses, Member, read
 from faults.agent.kernel.mounts import list_mounts
 from faults.agent.kernel.netlink import DUMP, Netlink, each
 from faults.agent.kernel.syscalls import net_namespace, setns
-from faults.agent.monitor.cgroup_pids import pids_in
-from faults.agent.ports import Ports
-from faults.agent.processes.members import ExcludedProcesses, Member, read
+from faults.agent.protocol.ports import Ports
 from faults.agent.undo import start_ticks
 
 _RTM_GETADDR = 22

@@ -1,6 +1,13 @@
-"""Read-only node discovery.
+"""Read-only node discovery. A node's ``find`` has one of these keys:
 
-A node is identified by a pid file, cgroup, systemd unit, command line, network namespace, container or pod.
+- ``pidfile``: a file that holds the ID of its process.
+- ``cgroup``: its cgroup, as a folder or as a path below any hierarchy. Child cgroups are included.
+- ``unit``: a systemd unit, which stands for its cgroup.
+- ``command``: a regular expression that is searched for in command lines. Exactly one process tree must
+  match.
+- ``netns``: a network namespace, as a name below /run/netns or a path. It may have no processes.
+- ``container``: a full container ID, or a name that Docker or Podman resolves.
+- ``pod``: a pod's UID. Only its sandbox must be running.
 """
 
 from __future__ import annotations
@@ -16,8 +23,8 @@ from typing import Any, NamedTuple
 
 from faults.agent.discovery import container_engines
 from faults.agent.discovery.container_cgroups import CONTAINER, POD, cgroup_path, container_processes
-from faults.agent.monitor.cgroup_pids import pids_in
-from faults.agent.processes.members import ExcludedProcesses, Member, all_processes, read
+from faults.agent.kernel.cgroup_pids import pids_in
+from faults.agent.kernel.members import ExcludedProcesses, Member, all_processes, read
 
 METHODS = ("pidfile", "cgroup", "unit", "command", "netns", CONTAINER, POD)
 CONTAINER_METHODS = (CONTAINER, POD)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from faults.agent.processes.members import Member
+from faults.agent.kernel.members import Member
 
 _ID = re.compile(r"pod[0-9a-f_-]{32,36}.*?([0-9a-f]{64})")
 _TERMINATION_LOG = re.compile(r"/containers/([a-z0-9-]+)/[0-9a-f]{8} ")

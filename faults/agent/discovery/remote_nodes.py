@@ -11,7 +11,7 @@ from typing import Any
 
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import Description
-from faults.agent.ports import Ports, read_ports
+from faults.agent.protocol.ports import Ports, read_ports
 
 PEER = "peer"
 """The placeholder discovery method of a peer."""

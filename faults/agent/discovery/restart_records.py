@@ -16,8 +16,8 @@ from faults.agent.discovery.container_cgroups import CONTAINER, POD
 from faults.agent.discovery.container_engines import look_up
 from faults.agent.discovery.location import NodeLocation, namespace_of
 from faults.agent.discovery.lookup import Description, NotFound, command_line, find
-from faults.agent.processes.members import ExcludedProcesses, Member, members
-from faults.agent.processes.spawn import Identity, Stdio, result_of, spawn
+from faults.agent.kernel.members import ExcludedProcesses, Member, members
+from faults.agent.kernel.spawn import Identity, Stdio, result_of, spawn
 from faults.agent.undo import Record, UndoLog
 
 _RESTART_TIMEOUT_S = 30.0

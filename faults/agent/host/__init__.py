@@ -1,6 +1,6 @@
-"""The agent as a host daemon that outlives client connections, and its supporting processes.
+"""The agent's life on a host: as a daemon that outlives its clients, or as a local agent.
 
-A client runs ``relay`` to reach the ``daemon``. ``watchdog`` undoes faults if the daemon is killed, and
+A client runs ``stdio_proxy`` to reach the ``daemon``. ``watchdog`` undoes faults if the daemon is killed, and
 ``heal`` undoes them on demand. ``state_folder`` locks the state folder for one of these at a time.
-``channel`` is the agent's interface to a client connection.
+``local_startup`` creates the namespaces of a local agent.
 """

@@ -4,6 +4,11 @@ A connection starts with ``hello`` and the run ID. A different run is refused wi
 host's owner. A connection from the same run replaces the previous one, which is assumed broken. Events are
 numbered and buffered until acknowledged. The connection number is embedded in each request ID, so late
 replies to an earlier connection are discarded.
+
+``hello`` has ``run``, and ``seen``, the ``seq`` of the last event that the client received. The later events
+are sent again, after a ``lost`` event with their ``count`` if the buffer has dropped some. ``{"do": "ack",
+"seq": N}`` has no ID and no reply, and discards the events up to N. Any client may send ``holder`` instead of
+``hello``, to get the daemon's status without taking it over.
 """
 
 from __future__ import annotations
@@ -18,7 +23,7 @@ from typing import Any
 
 from faults.agent.event_loop import Loop, now
 from faults.agent.host.event_buffer import EventBuffer
-from faults.agent.json_lines import LineReader, LineWriter, encode
+from faults.agent.protocol.json_lines import LineReader, LineWriter, encode
 
 _EVENT = b'{"event"'
 _ID = re.compile(rb'\{"id": ?(\d+)')

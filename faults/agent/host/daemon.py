@@ -3,6 +3,11 @@
 It locks the state folder, undoes faults left by a previous daemon, and serves a Unix socket. It exits on
 ``bye`` or SIGTERM, or when no client, fault or lease remains. Killing it is always safe, because the watchdog
 then undoes its faults.
+
+A ``hello`` may name the run's ``owner``, and the runner's ``process`` as ``[pid, start time]``. If that
+process was on this host and has died, a ``hello`` from another run makes the daemon heal and exit, and a new
+daemon replies. In the reply, ``boot``, ``pid`` and ``started`` identify the daemon, and ``resumed`` is
+whether it has had a client before. The event ``watcher`` reports that the watchdog died and was replaced.
 """
 
 from __future__ import annotations
@@ -18,7 +23,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from faults.agent.clock_skew import start_clock_tracer
+from faults.agent.clock.reconciler import start_clock_tracer
 from faults.agent.conditions.limits.cgroups import Owner
 from faults.agent.event_loop import Loop, now
 from faults.agent.host import watchdog
@@ -37,8 +42,8 @@ from faults.agent.host.state_folder import (
     boot_id,
     utc_timestamp,
 )
-from faults.agent.main_process import raise_limits, start_monitor
-from faults.agent.processes.members import is_alive
+from faults.agent.kernel.members import is_alive
+from faults.agent.server.main_process import raise_limits, start_monitor
 from faults.agent.undo import FILE, UndoLog, start_ticks
 
 _CHECK_INTERVAL_S = 0.25
@@ -146,7 +151,7 @@ class Daemon:
         tracer, tracer_error = start_clock_tracer()
         monitor_fd, monitor_error = start_monitor()
         raise_limits()
-        from faults.agent.server import Server
+        from faults.agent.server.handlers import Server
 
         self._loop = Loop()
         self._events = self._saved_events(run)

@@ -12,7 +12,6 @@ from collections.abc import Mapping
 from typing import Any
 
 from faults.agent.discovery.restart_records import still_down
-from faults.agent.host.relay import connect
 from faults.agent.host.state_folder import (
     EVENTS,
     LAB,
@@ -23,9 +22,10 @@ from faults.agent.host.state_folder import (
     StateFolder,
     is_owned_within,
 )
+from faults.agent.host.stdio_proxy import connect
 from faults.agent.host.watchdog import undo_open
-from faults.agent.json_lines import encode
 from faults.agent.kernel import syscalls
+from faults.agent.protocol.json_lines import encode
 from faults.agent.undo import FILE, Record, UndoLog, read_open, start_ticks
 
 _STATUS_TIMEOUT_S = 10.0

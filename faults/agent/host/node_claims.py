@@ -15,15 +15,12 @@ from typing import Any
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.host.clients import lock_message
 from faults.agent.host.state_folder import LOCK, StateFolder
+from faults.agent.protocol.reply import Refused
 from faults.agent.undo import same_process
 
 _MAX_LOCK_FILE_BYTES = 1 << 22
 _FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 Row = Mapping[str, Any]
-
-
-class ClaimConflict(Exception):
-    """Another run has claimed one of the nodes. The message names the node and the run."""
 
 
 class Claims:
@@ -35,7 +32,7 @@ class Claims:
         self._published: list[Row] = []
 
     def take(self, places: Iterable[NodeLocation]) -> None:
-        """Claim exactly these nodes. On a conflict, restore the previous claims and raise ClaimConflict.
+        """Claim exactly these nodes. On a conflict, restore the previous claims and raise Refused.
 
         Claims are published before checking, so two concurrent daemons cannot both miss a conflict.
         """
@@ -45,7 +42,7 @@ class Claims:
             for claim in rows:
                 if any(_conflicts(claim, other) for other in holder["nodes"]):
                     self._publish(previous)
-                    raise ClaimConflict(f"{claim['name']} is in use by another run: {lock_message(holder)}")
+                    raise Refused(f"{claim['name']} is in use by another run: {lock_message(holder)}", "held")
 
     def follow(self, places: Iterable[NodeLocation]) -> None:
         """Update this run's exclusive claims on nodes after those nodes have moved."""

@@ -3,6 +3,17 @@
 A process must hold a flock on the file ``lock`` while it applies or undoes faults; the file's contents
 identify that process. Files are opened through the folder's descriptor, so replacing the folder's path cannot
 redirect them.
+
+The folder has mode 0700, must belong to the agent's user, and must not be a symlink. It is deleted once it is
+empty. It holds these files:
+
+- ``lock``: one JSON line, ``{"run", "owner", "since", "pid", "started"}``, with the daemon's node claims.
+- ``socket``: the daemon's socket.
+- ``undo.jsonl``: the undo log.
+- ``undone.jsonl``: the records that were undone after a daemon was killed, with ``by`` and ``at``. The next
+  clean exit deletes it.
+- ``events.jsonl``: undelivered events, which the next daemon of the same run delivers.
+- ``daemon.log``: errors of the daemon and its watchdog.
 """
 
 from __future__ import annotations

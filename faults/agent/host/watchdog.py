@@ -17,8 +17,8 @@ from typing import Any
 
 from faults.agent.host.state_folder import UNDONE, FolderLocked, Lock, StateFolder
 from faults.agent.kernel import syscalls
+from faults.agent.server.undo_handlers import undo_all
 from faults.agent.undo import UndoLog
-from faults.agent.undo_handlers import undo_all
 
 _UNDO_TIMEOUT_S, _UNDO_RETRY_S = 8.0, 0.25
 """Undo retry limit and interval: the clock tracer may still be restoring, or a process exiting."""

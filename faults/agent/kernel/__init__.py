@@ -1,1 +1,1 @@
-"""Linux interfaces: system calls, netlink, nftables and scheduling priority."""
+"""Linux interfaces: system calls, processes, cgroups, netlink and nftables."""

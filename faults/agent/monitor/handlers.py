@@ -1,4 +1,4 @@
-"""The request handlers of the monitor process."""
+"""The request handlers of the monitor process. ``workload.handlers`` has those for workloads."""
 
 from __future__ import annotations
 
@@ -9,37 +9,32 @@ from time import monotonic
 from typing import Any
 
 from faults.agent.address_aliases import Alias, AliasIndex
-from faults.agent.monitor.agent_stream import AgentStream
+from faults.agent.logs.crash_line import crash_line, last_words
+from faults.agent.logs.tail import Tail
+from faults.agent.logs.text_search import search_log
 from faults.agent.monitor.connections.node_traffic import NodeTraffic
 from faults.agent.monitor.connections.socket_table import Sockets, Table, at_ports, crossing, ports_between
 from faults.agent.monitor.connections.udp_flows import UdpFlows
 from faults.agent.monitor.connections.unidentified import unidentified_connections
-from faults.agent.monitor.dispatch import Request, dispatch_request
-from faults.agent.monitor.event_loop import MonitorLoop, Task
 from faults.agent.monitor.host_stalls import HostStallDetector
-from faults.agent.monitor.logs.crash_line import crash_line, last_words
-from faults.agent.monitor.logs.tail import Tail
-from faults.agent.monitor.logs.text_search import search_log
-from faults.agent.monitor.node_registry import WatchedNodes, is_address
 from faults.agent.monitor.probes.dns import resolve
 from faults.agent.monitor.probes.heartbeats import Heartbeats
-from faults.agent.monitor.probes.link_measurement import MeasurementRequest as Measured
-from faults.agent.monitor.probes.link_measurement import Measurer
+from faults.agent.monitor.probes.link_measurement import MeasurementRequest, Measurer
 from faults.agent.monitor.probes.port_routes import read_routes
 from faults.agent.monitor.probes.reachability_scan import WAIT_S, ReachabilityScanner
 from faults.agent.monitor.probes.rejection import probe_rejection
 from faults.agent.monitor.probes.route_survey import RouteSurvey
-from faults.agent.monitor.probes.tcp_connect import probe
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.monitor.process_state import summarize_processes
-from faults.agent.monitor.queries.forwarding import Forwarder
-from faults.agent.monitor.queries.model import Entry, QueryResult
-from faults.agent.monitor.queries.router import QueryRouter
-from faults.agent.monitor.queries.runner_calls import RunnerCalls
 from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
-from faults.agent.ports import Port, numbers, read_port_references
-from faults.agent.reply import Refused
-from faults.agent.workload.relay import LoadRelay
+from faults.agent.protocol.ports import Port, numbers, read_port_references
+from faults.agent.queries.model import Entry, QueryResult
+from faults.agent.queries.router import QueryRouter
+from faults.agent.worker.agent_stream import AgentStream
+from faults.agent.worker.dispatch import Request, dispatch_request
+from faults.agent.worker.event_loop import MonitorLoop, Task
+from faults.agent.worker.node_registry import WatchedNodes
+from faults.agent.workload.generator_client import GeneratorClient
 
 FETCH_TIMEOUT_S = 1.0
 RESOLVE_TIMEOUT_S = 1.5
@@ -60,9 +55,7 @@ class Monitor:
         self._udp = UdpFlows(self._nodes)
         self._traffic = NodeTraffic(self._nodes, self._sockets)
         self._measurer = Measurer(loop, self._nodes)
-        self._calls = RunnerCalls(loop, emit)
-        self._forwarder = Forwarder(loop, self._nodes, emit)
-        self._router = QueryRouter(loop, self._nodes, self._calls)
+        self._router = QueryRouter(loop, self._nodes)
         self._observer = RoundObserver(
             loop,
             self._nodes,
@@ -75,7 +68,7 @@ class Monitor:
         )
         self._stalls = HostStallDetector(loop, self._nodes, emit)
         self._tail = Tail(loop, emit)
-        self._workloads = LoadRelay(loop, self._stream, self._nodes.describe)
+        self._workloads = GeneratorClient(loop, self._stream, self._nodes.describe)
         self._handlers: dict[str, Callable[[Request], None]] = {
             "nodes": self._do_nodes,
             "watch": self._do_watch,
@@ -88,9 +81,6 @@ class Monitor:
             "observe": self._do_observe,
             "heights": self._do_heights,
             "amend": self._do_amend,
-            "called": self._do_called,
-            "forward": self._do_forward,
-            "probe": self._do_probe,
             "rejection": self._do_rejection,
             "measure": self._do_measure,
             "resolve": self._do_resolve,
@@ -113,7 +103,7 @@ class Monitor:
         self._workloads.close()
         self._observer.observe(None)
         parts = (self._heartbeats, self._measurer, self._tail, self._router, self._scanner, self._sockets)
-        for part in (*parts, self._survey, self._forwarder, self._udp, self._traffic, self._nodes):
+        for part in (*parts, self._survey, self._udp, self._traffic, self._nodes):
             part.close()
 
     def _handle_line(self, line: bytes) -> None:
@@ -130,7 +120,10 @@ class Monitor:
         self._stream.send(event)
 
     def _do_nodes(self, request: Request) -> None:
-        """Update the nodes that the monitor watches, the nodes of other hosts, and their declared ports."""
+        """Update the nodes that the monitor watches, the nodes of other hosts, and their declared ports.
+
+        Only the agent sends this request. ``WatchedNodes.put`` describes its ``nodes``.
+        """
         self._udp.forget_addresses()
         described = request.fields["nodes"]
         self._nodes.put(described)
@@ -144,7 +137,11 @@ class Monitor:
         request.ok({})
 
     def _do_watch(self, request: Request) -> None:
-        """Start heartbeats between the requested pairs of nodes, and probes of the requested ports."""
+        """Start heartbeats between the requested pairs of nodes, and probes of the requested ports.
+
+        The request replaces the previous one; ``Heartbeats.watch`` describes its fields. It fails if a node
+        uses the heartbeats' UDP port. ``patience`` also applies to later scans.
+        """
         pairs = [(str(sender), str(receiver)) for sender, receiver in request.fields["pairs"]]
         # How much injected delay and loss a link may have before it counts as cut.
         tolerances = ProbeTolerances(request.fields.get("patience"))
@@ -173,6 +170,11 @@ class Monitor:
 
         A step sends probes for the requested node pairs. The reply lists the probes that have arrived here
         since the previous step. The step marked ``last`` ends the survey.
+
+        Each of ``pairs`` is ``[a, b, port…]``. Its probes go to those TCP and UDP ports at all addresses of
+        b; without ports, they are ordinary datagrams. An arrival is ``[a, b, protocol, address, port]``, with
+        the destination before NAT, and protocol 0 for an ordinary datagram. The survey must end before
+        ``watch`` or ``sweep``, because it binds their ports.
         """
         arrived = self._survey.step(request.fields["pairs"])
         if request.fields.get("last"):
@@ -180,7 +182,12 @@ class Monitor:
         request.ok({"arrived": arrived})
 
     def _do_sweep(self, request: Request) -> None:
-        """Run a reachability scan and reply with its result."""
+        """Scan the reachability between all ordered pairs of ``nodes`` (by default all nodes).
+
+        The reply has ``at``, ``took_s`` and ``reach``, which is ``{"blocks": [[names]], "cut": [[i, j]]}``. A
+        block has the nodes whose reachability is the same. A pair is cut if no datagram arrived within
+        ``wait`` seconds, plus its tolerance.
+        """
         self._scanner.routes = read_routes(request.fields.get("routes"))
         self._scanner.scan(
             request.fields.get("nodes"),
@@ -192,14 +199,32 @@ class Monitor:
         )
 
     def _do_sockets(self, request: Request) -> None:
-        """Reply with the peer graph that the nodes' socket tables show."""
+        """Reply with the peer graph that the nodes' socket tables show.
+
+        ``edges`` has ``[a, b, ms since the last ACK, bytes acknowledged]`` for the TCP connections that are
+        established at both ends, and ``listening`` has each node's ports. ``Table.graph`` describes the other
+        fields. Any address identifies a node, except a secondary one that several nodes share.
+        """
         since = None
         if request.fields.get("since") is not None:  # keep only the edges with an ACK after this time
             since = request.number("since", default=0, least=0, most=1e12)
         self._with_socket_table(request, request.fields.get("nodes"), lambda table: table.graph(since))
 
     def _do_streams(self, request: Request) -> None:
-        """Reply with the connections and UDP flows that cross a partition, or that could bypass it."""
+        """Reply with the connections and UDP flows that cross a partition, or that could bypass it.
+
+        ``of`` has the form of the state's ``cuts`` or ``port_cuts``. Counters are cumulative, and between
+        hosts only the local end is reported. Besides ``at`` and ``took_s``, the reply has:
+
+        - ``streams`` and ``relayed``: ``[a, b, key, bytes]`` for direct TCP connections, and those through a
+          proxy.
+        - ``datagrams``: ``[a, b, key, packets]`` for UDP flows in the direction of the cut.
+        - ``unix`` and ``together``: pairs that share a Unix socket or a network namespace.
+        - ``unidentified`` and the ``udp_`` fields: flows with unknown addresses; see
+          ``connections.unidentified`` and ``connections.unidentified_udp``.
+        - ``closed``: ``[node, peer or null, port]`` for TIME_WAIT sockets at declared ports, with several
+          hosts.
+        """
         # ``blocks`` lists groups of nodes. A cut is [from block, to block], optionally followed by its ports.
         partition = request.fields["of"]
         pairs = crossing(partition["blocks"], [cut_entry[:2] for cut_entry in partition["cut"]])
@@ -243,7 +268,11 @@ class Monitor:
         }
 
     def _do_traffic(self, request: Request) -> None:
-        """Report which nodes send traffic on the given links. A request without links stops counting."""
+        """Report which nodes send traffic on the given links. A request without links stops counting.
+
+        The first request with a new ``key`` starts counters, and later ones read them. ``of`` has the links,
+        as for ``streams``. ``NodeTraffic.check`` describes ``each`` and the reply.
+        """
         key, links = str(request.fields["key"]), request.fields.get("of")
         if links is None:
             self._traffic.release(key)
@@ -261,7 +290,7 @@ class Monitor:
         )
 
     def _do_fetch(self, request: Request) -> None:
-        """Run queries against nodes once, and reply with their filtered results."""
+        """Run the queries ``gets`` once, and reply with each one's filtered ``QueryResult`` by key."""
         queries = {entry.key: entry for entry in map(Entry, request.fields["gets"])}
 
         def done(outcomes: dict[str, QueryResult]) -> None:
@@ -274,7 +303,14 @@ class Monitor:
         self._router.fetch(queries, request.seconds("timeout", FETCH_TIMEOUT_S), done)
 
     def _do_observe(self, request: Request) -> None:
-        """Start or reconfigure periodic sampling. A request without ``every`` stops it."""
+        """Start or reconfigure periodic sampling. A request without ``every`` stops it.
+
+        ``fetch`` has the queries. ``sockets``, ``sweep`` and ``processes`` add connections, reachability and
+        process states to the samples, and ``processes`` also starts the detection of host stalls. ``udp`` is
+        ``{"ports"}`` to count UDP flows, or ``{"automatic": true, "helpers"}`` to count them once a node has
+        a UDP socket while no two nodes use TCP. ``at`` is the start of the first round, so that all hosts
+        sample together.
+        """
         fields = request.fields
         self._udp.configure(fields.get("udp"))
         if fields.get("every") is None:
@@ -302,18 +338,13 @@ class Monitor:
         request.ok({"unknown": self._observer.heights(request.fields["of"], request.fields.get("calls"))})
 
     def _do_amend(self, request: Request) -> None:
-        """Replace fields of the sampled queries; ``of`` maps each query's key to its new fields."""
+        """Replace fields of the sampled queries; ``of`` maps each query's key to its new fields.
+
+        Unknown keys are ignored. A query keeps its schedule, but is due at once if it could not be sent
+        before. A held query is sent at once if the fields include its ``ticket`` and, for a ``$height``
+        query, the ``height``. With ``extra``, a query is also sent once in the next round.
+        """
         self._observer.amend(request.fields["of"])
-        request.ok({})
-
-    def _do_called(self, request: Request) -> None:
-        """Complete a query that the runner has executed for the monitor process."""
-        self._calls.complete(request.fields)
-        request.ok({})
-
-    def _do_forward(self, request: Request) -> None:
-        """Open, write to or close a TCP connection that the runner tunnels into a node's namespace."""
-        self._forwarder.forward(request.fields)
         request.ok({})
 
     def _do_silence(self, request: Request) -> None:
@@ -321,6 +352,9 @@ class Monitor:
 
         The runner sets ``slow`` for a period without faults. If all nodes are on this host, heartbeats and
         reachability scans then become less frequent.
+
+        Each of ``cut`` is ``[from, to]`` or ``[from, to, port]``. Its loss is reported regardless of
+        ``patience``.
         """
         self._heartbeats.expect_silence(request.fields["cut"])
         self._heartbeats.set_slow(bool(request.fields.get("slow")))
@@ -328,7 +362,12 @@ class Monitor:
         request.ok({})
 
     def _do_logs(self, request: Request) -> None:
-        """Read the followed logs up to now, and reply with excerpts if they are requested."""
+        """Read the followed logs up to now, and reply with excerpts if they are requested.
+
+        Reading takes at most ``limit_s``, and its events precede the reply, whose ``at`` is the time up to
+        which the logs were read. An excerpt has its ``text``, and in ``ages`` its greatest and least age in
+        seconds when the request arrived.
+        """
         limit_s = float(request.fields.get("limit_s", "inf"))
         requested_at = monotonic()
 
@@ -341,14 +380,21 @@ class Monitor:
         self._loop.task(self._tail.read(limit_s), reply, request.failed)
 
     def _do_crash_line(self, request: Request) -> None:
-        """Reply with the last fatal line of the log ``file`` after the byte offset ``from``, or with ""."""
+        """Reply with the last fatal line of the log ``file`` after the byte offset ``from``, or with "".
+
+        Without ``from``, it skips what ``tail`` has skipped. If there is no such line, ``last_words`` has the
+        last line, preceded by the latest error among the last five.
+        """
         path = str(request.fields["file"])
         start = int(request.fields.get("from", self._tail.skipped.get(path, 0)))
         text = crash_line(path, start)
         request.ok({"text": text} if text else {"text": "", "last_words": last_words(path, start)})
 
     def _do_logged(self, request: Request) -> None:
-        """Search each node's log for a text, starting at the given offsets."""
+        """Search each node's log for a text, starting at the given offsets.
+
+        The reply has each node's ``found``, the offset at which to resume (``read``) and its ``last`` line.
+        """
         files, text = request.fields["files"], str(request.fields["text"])
         offsets = request.fields.get("from") or {}
 
@@ -360,21 +406,12 @@ class Monitor:
 
         self._loop.task(scan(), request.ok, request.failed)
 
-    def _do_probe(self, request: Request) -> None:
-        """Try a TCP connection from a node's namespace to another node or an address."""
-        fields = request.fields
-        if fields.get("kind", "tcp") != "tcp":
-            raise Refused(f"probe: unknown kind {fields['kind']!r}; expected 'tcp'")
-        node, target = self._nodes.get(str(fields["node"])), str(fields["to"])
-        if any(watched.name == target for watched in self._nodes):
-            _, target = node.addresses_to(self._nodes.get(target))
-        if not is_address(target):  # a DNS lookup would block the loop and use the wrong namespace
-            raise Refused(f"probe: {target!r} is neither a node nor an address")
-        timeout = request.seconds("timeout", FETCH_TIMEOUT_S)
-        port = int(request.number("port", default=0, least=1, most=65535))
-        probe(self._loop, self._nodes, node, (target, port), timeout, request.ok)
-
     def _do_rejection(self, request: Request) -> None:
+        """Send crafted SYNs from ``node`` to ``to`` across a cut, until an RST returns or for one second.
+
+        ``port`` is null for a full cut. ``routed`` lists ``[address, port]`` targets if a firewall passes
+        only those. The reply has ``refused``, ``at`` and ``until``.
+        """
         fields = request.fields
         pair = str(fields["node"]), str(fields["to"])
         port = None if fields.get("port") is None else read_port_references([fields["port"]])[0]
@@ -383,10 +420,13 @@ class Monitor:
 
     def _do_measure(self, request: Request) -> None:
         """Measure the loss, latency and bandwidth of links, and reply when the measurement has ended."""
-        self._measurer.measure(Measured.read(request.fields), request.ok, request.failed)
+        self._measurer.measure(MeasurementRequest.read(request.fields), request.ok, request.failed)
 
     def _do_resolve(self, request: Request) -> None:
-        """Resolve host names from inside a node's namespace."""
+        """Resolve host names from inside a node's namespace.
+
+        The reply maps each of ``hosts`` to ``answered`` and ``why``. ``probes.dns`` describes ``server``.
+        """
         fields = request.fields
         node = self._nodes.get(str(fields["node"]))
         hosts = [str(host) for host in fields["hosts"]]

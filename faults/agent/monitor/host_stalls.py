@@ -2,6 +2,9 @@
 
 A freeze shows as lateness of this process's own timer. Starvation shows in the kernel's counters, which are
 read once a second for a few nodes, so that the cost does not depend on the size of the network.
+
+The ``cause`` of a ``host_stall`` event is ``suspended``, ``cpu``, ``throttled``, ``steal``, ``io``,
+``memory``, or ``start`` for a restarted node's own wait for a CPU. The events' intervals may overlap.
 """
 
 from __future__ import annotations
@@ -13,11 +16,11 @@ from math import ceil, inf
 from time import CLOCK_BOOTTIME, clock_gettime, monotonic, process_time
 from typing import Any, NamedTuple
 
-from faults.agent.conditions.limits.cgroup_hierarchies import read
-from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.kernel.cgroup_hierarchies import read
 from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, ThreadTimes
-from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.process_state import known_processes
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 
 TICK_S = 0.1
 PERIOD_S = 1.0

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from faults.agent.conditions.limits.cgroup_hierarchies import CPU, Hierarchy, find, read, with_controller
+from faults.agent.kernel.cgroup_hierarchies import CPU, Hierarchy, find, read, with_controller
 from faults.agent.monitor.open_files import MAX_BYTES, OpenFiles
 
 MAX_THREADS = 32

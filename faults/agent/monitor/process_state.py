@@ -1,7 +1,7 @@
 """The state and start time of nodes' processes, read from /proc independently of the agent's reports.
 
 Membership is by network namespace, or by cgroup for containers and pods. The agent's processes and auxiliary
-programs (with ``AUXILIARY`` in their environment) are excluded. In a shared namespace, the agent names a
+programs (see ``kernel.auxiliary_mark``) are excluded. In a shared namespace, the agent names a
 node's processes, and each of them then counts until it exits.
 """
 
@@ -14,15 +14,14 @@ import time
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
-from faults.agent.monitor.node_registry import WatchedNode
+from faults.agent.kernel.auxiliary_mark import has_auxiliary_mark, read_file
+from faults.agent.kernel.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
+from faults.agent.worker.node_registry import WatchedNode
 
-AUXILIARY = b"SEATRIAL_BESIDE="
 RUNNING, STOPPED, NONE = "running", "stopped", "none"
 _RUNTIME_INIT_COMM = f"({RUNTIME_INIT_PREFIX}".encode()
 _READ_FLAGS = os.O_RDONLY | os.O_CLOEXEC
 _MAX_STAT_BYTES = 1024
-_MAX_ENVIRONMENT_BYTES = 1 << 16
 _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 _SETTLED_S = 2.0
 """A younger process may still have its parent's environment."""
@@ -247,27 +246,3 @@ def _is_auxiliary(pid: str, started: int) -> bool:
     if age_s > _SETTLED_S:
         _non_auxiliary[pid] = started
     return False
-
-
-def has_auxiliary_mark(pid: int | str) -> bool:
-    """Return whether a process's environment has ``AUXILIARY``. Raises OSError if it exits or has exited."""
-    if environment := read_file(f"/proc/{pid}/environ", _MAX_ENVIRONMENT_BYTES):
-        return AUXILIARY in environment
-    # The environment also reads as empty during ``execve``, and once an exit has released the memory.
-    fields = read_file(f"/proc/{pid}/stat").rpartition(b")")[2].split()
-    parent, memory_bytes = int(fields[1]), int(fields[20])
-    if not memory_bytes:
-        raise ProcessLookupError(pid)
-    try:
-        return AUXILIARY in read_file(f"/proc/{parent}/environ", _MAX_ENVIRONMENT_BYTES)
-    except OSError:  # the parent is outside this PID namespace, or belongs to another user
-        return False
-
-
-def read_file(path: str, size: int = 8192) -> bytes:
-    """Read the start of a file, in half the time of a file object."""
-    fd = os.open(path, _READ_FLAGS)
-    try:
-        return os.read(fd, size)
-    finally:
-        os.close(fd)

@@ -12,8 +12,8 @@ import time
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
-from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX
-from faults.agent.monitor.process_state import has_auxiliary_mark, read_file
+from faults.agent.kernel.auxiliary_mark import has_auxiliary_mark, read_file
+from faults.agent.kernel.cgroup_pids import RUNTIME_INIT_PREFIX
 
 INTERVAL_PER_NODE_S = 0.014
 MAX_INTERVAL_S = 1.4

@@ -18,13 +18,13 @@ from typing import Any
 from faults.agent.monitor.connections.socket_table import Sockets, Table, shape
 from faults.agent.monitor.connections.tcp_diag import End
 from faults.agent.monitor.connections.udp_flows import UdpFlows
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer, Task
-from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
 from faults.agent.monitor.process_state import ProcessSummary, summarize_processes
-from faults.agent.monitor.queries.model import NOT_SENT, Entry, Exchange, PendingQuery, Query, QueryResult
-from faults.agent.monitor.queries.router import QueryRouter
 from faults.agent.monitor.resources import ResourceMeter, Resources
+from faults.agent.queries.model import NOT_SENT, Entry, Exchange, PendingQuery, Query, QueryResult
+from faults.agent.queries.router import QueryRouter
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer, Task
+from faults.agent.worker.node_registry import WatchedNodes
 
 SCANNED_NODES = 16
 """The largest network for which every sample includes a reachability scan."""
@@ -397,7 +397,11 @@ class RoundObserver:
             self._ready.append((target, held))
 
     def _ask_for_parameters(self) -> None:
-        """Send the runner the sources' unreported outcomes, from which it computes the parameters."""
+        """Send the runner the sources' unreported outcomes, from which it computes the parameters.
+
+        The event's ``tickets`` names the held queries, and the runner answers with ``amend``. Without that
+        answer, a query starts again after ``PARAMETERS_TIMEOUT_S``.
+        """
         ready, self._ready = self._ready, []
         if not ready or self._is_backlogged():
             return
@@ -459,7 +463,16 @@ class RoundObserver:
             self._emit(self._build_sample(now))
 
     def _build_sample(self, now: float) -> dict[str, Any]:
-        """Return the ``sample`` event of the round that ends at ``now``, and mark its content as reported."""
+        """Return the ``sample`` event of the round that ends at ``now``, and mark its content as reported.
+
+        Besides the query outcomes, it has:
+
+        - ``sockets`` and ``reach``: as in the replies to ``sockets`` and ``sweep``, or null if unchanged.
+        - ``swept``: when the last scan began.
+        - ``udp``: each node's senders since the last sample, or a problem.
+        - ``processes`` and ``born``: a node's state and the start of its oldest process, if either changed.
+        - ``resources``: see the module of that name.
+        """
         sample: dict[str, Any] = {
             "event": "sample",
             "at": self._round_started_at,
@@ -482,12 +495,13 @@ class RoundObserver:
     def _collect_outcomes(self) -> dict[str, Any]:
         """Collect the query outcomes since the last sample.
 
-        Return these fields of a sample, each keyed by query. The last two are omitted if they are empty.
+        Return these fields of a sample, each keyed by query. Some are omitted if they are empty.
 
         - ``answers``: True, or the reason why the query failed.
         - ``bodies``, ``dispatched`` and ``stamps``: a changed response, and when it was requested and came.
         - ``asked``: the block height that was requested.
         - ``sent``: the start of the round in which the query was sent, if that was an earlier round.
+        - ``statuses``: a response's HTTP status, unless it is 200.
         """
         answers: dict[str, bool | str] = {}
         bodies: dict[str, str] = {}

@@ -9,13 +9,12 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Optional
 
 from faults.agent.event_loop import Loop, Timer
+from faults.agent.kernel.auxiliary_mark import AUXILIARY_ENV
+from faults.agent.kernel.members import ExcludedProcesses
+from faults.agent.kernel.spawn import Child, Stdio, result_of, spawn
 from faults.agent.node_state import Emit
-from faults.agent.processes.members import ExcludedProcesses
-from faults.agent.processes.spawn import Child, Stdio, result_of, spawn
 
 _MAX_OUTPUT_BYTES = 64 << 10
-_AUXILIARY_ENV = {"SEATRIAL_BESIDE": "1"}
-"""The environment marker by which the monitor process recognises auxiliary programs."""
 
 Callback = Callable[[Any, Optional[str]], None]
 """Called once with (result, None) or (None, error)."""
@@ -54,7 +53,7 @@ class Command:
         null_fd = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
         try:
             outputs = (write_fd, self._log_fd if self._log_fd >= 0 else null_fd)
-            child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=outputs, namespace=namespace)
+            child = spawn(argv, env={**env, **AUXILIARY_ENV}, cwd=cwd, stdio=outputs, namespace=namespace)
         finally:
             os.close(write_fd)
             os.close(null_fd)
@@ -124,7 +123,7 @@ def execute(
     After exec, call ``answer`` once with (``{"pid": PID}``, None) or (None, error). Emit ``exec-exit`` when
     the program exits.
     """
-    child = spawn(argv, env={**env, **_AUXILIARY_ENV}, cwd=cwd, stdio=stdio, namespace=namespace)
+    child = spawn(argv, env={**env, **AUXILIARY_ENV}, cwd=cwd, stdio=stdio, namespace=namespace)
     foreign.sessions.add(child.pid)  # so that it is not taken for a node's process
     has_replied = exec_failed = False
 

@@ -17,10 +17,10 @@ from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import command_line
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel import syscalls
+from faults.agent.kernel.members import ExcludedProcesses, read, start_time
 from faults.agent.node_state import PAUSED, Emit, Node
 from faults.agent.processes import process_info
 from faults.agent.processes.crash_rules import CRASH, HELPER, UTILITIES, Exit, classify
-from faults.agent.processes.members import ExcludedProcesses, read, start_time
 from faults.agent.processes.new_processes import NewProcesses
 
 _SCAN_S, _SLOWEST_SCAN_S = 0.1, 0.5

@@ -1,4 +1,10 @@
-"""Reporting how a node's processes end after a signal that they can handle."""
+"""Reporting how a node's processes end after a signal that they can handle.
+
+``stopping`` reports the signal. A heal waits for the stop, and a pause or a kill ends it with SIGKILL. In
+``stopped``, ``others`` has ``[program, code]`` for the processes besides the node's program, and
+``interrupted`` means that a kill or the agent's exit caused the SIGKILL. After an abnormal exit, ``text`` has
+the panic that was logged since the signal, and ``thread_died`` is whether that text reports a dead thread.
+"""
 
 from __future__ import annotations
 
@@ -12,13 +18,13 @@ from typing import Any
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel import syscalls
-from faults.agent.monitor.logs import container_logs
-from faults.agent.monitor.logs.crash_line import dead_thread_line, panic_line
+from faults.agent.kernel.members import Member, is_alive
+from faults.agent.kernel.signal_tasks import TerminateTask
+from faults.agent.logs import container_logs
+from faults.agent.logs.crash_line import dead_thread_line, panic_line
 from faults.agent.node_state import Emit, Node
 from faults.agent.processes import process_info
-from faults.agent.processes.members import Member, is_alive
 from faults.agent.processes.process_roles import ProcessRoles
-from faults.agent.processes.signal_tasks import TerminateTask
 from faults.agent.processes.stop_delivery import StopDelivery
 
 _LOG_DELAY_S = 0.3

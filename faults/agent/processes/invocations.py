@@ -11,11 +11,11 @@ from collections.abc import Generator, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from faults.agent.kernel.members import Member
 from faults.agent.node_state import Node, Program
 from faults.agent.processes import process_info
 from faults.agent.processes.crash_rules import SHELLS
 from faults.agent.processes.executables import is_program, script_of, sha256_of
-from faults.agent.processes.members import Member
 from faults.agent.processes.process_roles import ProcessRoles
 
 _MAX_PROCESSES = 64

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from faults.agent.kernel import syscalls
-from faults.agent.processes.members import Member
+from faults.agent.kernel.members import Member
 from faults.agent.undo import UndoLog, same_process, start_ticks
 
 KIND = "stopped"

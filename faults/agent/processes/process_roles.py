@@ -9,9 +9,9 @@ import signal
 import stat
 from collections.abc import Iterator, Sequence
 
+from faults.agent.kernel.members import Member
 from faults.agent.processes import process_info
 from faults.agent.processes.crash_rules import SHELLS, UTILITIES
-from faults.agent.processes.members import Member
 
 _MAX_SCRIPT_BYTES = 1 << 17
 

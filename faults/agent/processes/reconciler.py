@@ -2,6 +2,24 @@
 
 Callers set the desired state with ``reconcile``. ``start_queue`` creates processes, and ``signal_tasks``
 kills, pauses and resumes them.
+
+The state's ``status`` maps a node to ``{"is": "down" or "paused", "signal", "wipe", "disk"}``. Its
+``versions`` maps a node to a declared version; other nodes run their initial one. A change of version stops
+the node gracefully, and starts the new version on the same data.
+
+Conditions also apply to processes that start later. While an attached node must be down, each of its new
+processes is killed, which is a lapse unless it has ``back`` or is ``supervised``. When ``down`` ends, the
+agent restarts the node with ``run`` or ``back``, or waits for its supervisor.
+
+Besides the events of the journal reference, the runner receives these:
+
+- ``awaited``: the agent waits for a supervisor or for ``back``. With ``failed``, the command did not restart
+  the node, and the wait is over.
+- ``hold_due``: the runner should keep the kubelet from restarting the node, until ``awaited`` or ``replace``.
+- ``signalled``: a fault is terminating the instance ``id`` of a pod's ``container``.
+
+In ``started`` and ``exited``, ``logged`` is the size of the node's log in bytes. A negative ``code`` is a
+signal.
 """
 
 from __future__ import annotations
@@ -14,24 +32,15 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import cache, partial
 from typing import Optional
 
-from faults.agent.conditions.limits.volumes import Volumes
-from faults.agent.data_folder import write_files
 from faults.agent.discovery.location import NodeLocation
-from faults.agent.discovery.replacement import request_replacement, start_delegate
-from faults.agent.discovery.restart_commands import (
-    CommandFailure,
-    await_supervisor,
-    finish_wait,
-    is_stopping,
-    read_state,
-    run_restart_command,
-    run_stop_command,
-)
 from faults.agent.discovery.supervisor_state import SupervisorState
-from faults.agent.disk_wipe import DiskWiper
+from faults.agent.disks.data_folder import write_files
+from faults.agent.disks.volumes import Volumes
 from faults.agent.event_loop import Loop, Timer, now
 from faults.agent.kernel import syscalls
-from faults.agent.monitor.logs.container_logs import size
+from faults.agent.kernel.members import ExcludedProcesses, Member, all_processes, is_alive, members, read
+from faults.agent.kernel.signal_tasks import PauseTask, ResumeTask, Task, TerminateTask
+from faults.agent.logs.container_logs import size
 from faults.agent.node_state import (
     DOWN,
     PAUSED,
@@ -44,11 +53,20 @@ from faults.agent.node_state import (
 )
 from faults.agent.processes import process_info
 from faults.agent.processes.graceful_stop import GracefulStop
-from faults.agent.processes.members import ExcludedProcesses, Member, all_processes, is_alive, members, read
 from faults.agent.processes.pause_records import PausedProcesses
-from faults.agent.processes.signal_tasks import PauseTask, ResumeTask, Task, TerminateTask
+from faults.agent.processes.replacement import request_replacement, start_delegate
+from faults.agent.processes.restart_commands import (
+    CommandFailure,
+    await_supervisor,
+    finish_wait,
+    is_stopping,
+    read_state,
+    run_restart_command,
+    run_stop_command,
+)
 from faults.agent.processes.start_audit import StartAudit
 from faults.agent.processes.start_queue import ForkServer, ProcessHolder, Starter
+from faults.agent.storage.disk_wipe import DiskWiper
 from faults.agent.storage.operations import DiskOperations
 from faults.agent.undo import UndoLog
 

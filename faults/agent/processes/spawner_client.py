@@ -1,4 +1,14 @@
-"""The client of a spawner, a fork server for nodes (see *Spawner* in the agent protocol)."""
+"""The client of a spawner: a preloaded program that forks nodes on request.
+
+The spawner inherits a Unix stream socket, whose descriptor is in ``SEATRIAL_SPAWNER_FD``, and exits at EOF. A
+request is a JSON line, ``{"name", "log", "data", "address", "config"}``, with two descriptors attached: the
+node's network namespace and the read end of a *gate* pipe.
+
+The forked child enters the namespace, becomes a session leader, redirects its output to ``log`` and blocks on
+the gate. It continues at the first byte, or exits at EOF. The spawner replies ``{"name", "pid"}``, with the
+PID in the agent's PID namespace. When a child exits, it sends ``{"name", "pid", "exit": code}``, with a
+negative code for a signal.
+"""
 
 from __future__ import annotations
 
@@ -10,9 +20,9 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Optional
 
 from faults.agent.event_loop import Loop
-from faults.agent.json_lines import LineReader
+from faults.agent.kernel.spawn import Stdio, result_of, spawn
 from faults.agent.node_state import Emit, Node
-from faults.agent.processes.spawn import Stdio, result_of, spawn
+from faults.agent.protocol.json_lines import LineReader
 
 FD_NAME = "SEATRIAL_SPAWNER_FD"
 

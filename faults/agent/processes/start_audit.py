@@ -15,12 +15,12 @@ from functools import partial
 
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import command_line
-from faults.agent.discovery.restart_commands import is_stopping, read_state
 from faults.agent.discovery.supervisor_state import SupervisorState
 from faults.agent.event_loop import Loop
 from faults.agent.kernel.process_events import EXEC, FORK, ProcessEvent, ProcessEvents
 from faults.agent.node_state import DOWN, Emit, Node
 from faults.agent.processes.crash_rules import UTILITIES
+from faults.agent.processes.restart_commands import is_stopping, read_state
 
 _POLL_S = 0.05
 _EVENTS_PER_TURN, _EVENTS_AT_END = 200, 100_000

@@ -14,14 +14,14 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Optional, Protocol
 
-from faults.agent.data_folder import copy
-from faults.agent.discovery.restart_commands import CommandFailure
+from faults.agent.disks.data_folder import copy
 from faults.agent.event_loop import Loop
 from faults.agent.kernel import syscalls
+from faults.agent.kernel.members import is_alive
+from faults.agent.kernel.spawn import Child, Stdio, result_of, spawn
 from faults.agent.node_state import PAUSED, Emit, Node, Spec
-from faults.agent.processes.members import is_alive
 from faults.agent.processes.pause_records import PausedProcesses
-from faults.agent.processes.spawn import Child, Stdio, result_of, spawn
+from faults.agent.processes.restart_commands import CommandFailure
 from faults.agent.storage.interceptor import Interceptor
 
 _START_SPACING_S = 0.0005

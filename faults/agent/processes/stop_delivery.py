@@ -1,4 +1,13 @@
-"""Who sends the signal of a graceful stop, and to which processes."""
+"""Who sends the signal of a graceful stop, and to which processes.
+
+Without a platform, each program must get the signal exactly once. A wrapper script that forwards it is the
+only recipient. Otherwise the script's programs get it, and so does the outermost shell unless it catches the
+signal, so that the script cannot start a program again.
+
+A launcher may exit and leave a server running. If the signal killed the launcher, the server is signalled at
+once. Otherwise the launcher may have forwarded it, so the server is signalled after half of the timeout, and
+not at all if it is the only program. The remaining processes get the signal when the programs have ended.
+"""
 
 from __future__ import annotations
 
@@ -6,12 +15,12 @@ import signal
 from collections.abc import Mapping, Sequence
 
 from faults.agent.discovery.location import NodeLocation
-from faults.agent.discovery.restart_commands import enqueue
 from faults.agent.event_loop import Loop, now
+from faults.agent.kernel.members import Member
+from faults.agent.kernel.signal_tasks import TerminateTask
 from faults.agent.node_state import Emit, Node, QueuedCommand
-from faults.agent.processes.members import Member
 from faults.agent.processes.process_roles import ProcessRoles
-from faults.agent.processes.signal_tasks import TerminateTask
+from faults.agent.processes.restart_commands import enqueue
 
 _DRAIN_S = 1.0
 """The time for a log pipe to end by itself, after the node's programs."""

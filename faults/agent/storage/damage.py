@@ -12,7 +12,7 @@ import stat
 from collections.abc import Iterator
 from typing import Any
 
-from faults.agent.data_folder import copy, wipe
+from faults.agent.disks.data_folder import copy, wipe
 from faults.agent.storage.patterns import matching_name
 
 _BLOCK = 1 << 20

@@ -1,6 +1,11 @@
 """The queue of operations on each node's data directory.
 
 An operation can take seconds, so it runs in a child process. The node does not start until it has finished.
+
+The ``disk`` of a local node's ``down`` status lists operations as ``{"do", "files", "count", "seed"}``.
+``do`` is ``power_loss``, which needs a ``slow`` disk, or ``backup``, ``restore``, ``truncate`` or ``flip``.
+Each runs once, when it has appeared in the state and the node's processes are gone. A ``storage`` event
+reports its outcome, in which ``verified`` is null if the fault may have missed the node's data.
 """
 
 from __future__ import annotations
@@ -11,11 +16,11 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any, NamedTuple
 
-from faults.agent.conditions.limits.volumes import Volumes
-from faults.agent.disk_wipe import misplaced_data
+from faults.agent.disks.volumes import Volumes
 from faults.agent.event_loop import Loop
+from faults.agent.kernel.spawn import result_of
 from faults.agent.node_state import Emit, Node
-from faults.agent.processes.spawn import result_of
+from faults.agent.storage.disk_wipe import misplaced_data
 from faults.agent.storage.power import cut_power
 from faults.agent.storage.unpowered_links import UnpoweredLinks
 

@@ -14,8 +14,8 @@ import struct
 import time
 from typing import Any
 
-from faults.agent.conditions.limits.disk_full import BALLAST, undo_ballast
-from faults.agent.conditions.limits.volumes import CANARY_TEXT, SYNCED_CANARY, Volume, mkfs_path
+from faults.agent.disks.disk_full import BALLAST, undo_ballast
+from faults.agent.disks.volumes import CANARY_TEXT, SYNCED_CANARY, Volume, mkfs_path
 from faults.agent.kernel.syscalls import unmount
 
 _EXT4_IOC_SHUTDOWN, _NO_LOG_FLUSH = 0x8004587D, 2

@@ -22,7 +22,7 @@ from functools import cached_property
 
 from faults.agent.kernel import nft
 from faults.agent.node_state import Node
-from faults.agent.ports import HEARTBEAT_PORT
+from faults.agent.protocol.ports import HEARTBEAT_PORT
 from faults.agent.tcp_resets import destroy_closing
 
 _TABLE, _CHAIN, _OFF = "seatrial_power", "silence", ("off", 1)

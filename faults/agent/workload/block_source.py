@@ -10,10 +10,10 @@ from dataclasses import replace
 from time import monotonic
 from typing import Any, NamedTuple
 
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
-from faults.agent.monitor.queries.model import HEIGHT, Entry, Exchange, HttpQuery, QueryResult
-from faults.agent.monitor.queries.router import QueryRouter
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.queries.model import HEIGHT, Entry, Exchange, HttpQuery, QueryResult
+from faults.agent.queries.router import QueryRouter
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.workload.outcomes import ACKED, REFUSED, ResponseClassifier
 
 PRESENT, ABSENT, ERROR, FAILED = "present", "absent", "error", "failed"

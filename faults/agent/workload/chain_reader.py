@@ -2,6 +2,11 @@
 
 Following records when each block appeared. Only the audit decides which keys the node has, so a reorg can
 neither hide a loss nor fake a duplicate.
+
+A slot is empty if it is reported missing after a higher block was seen. The audit waives the confirmation
+depth ``behind`` for a chain that grew until the workload stopped, added at most one block without keys, and
+then none for four usual block intervals. A walk's ``tip`` is a JSON-RPC request for the node's height: no
+higher block is requested until the audit's wait is over.
 """
 
 from __future__ import annotations
@@ -14,9 +19,9 @@ from math import inf
 from time import monotonic
 from typing import Any, NamedTuple, TypeVar, Union
 
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
-from faults.agent.monitor.queries.router import QueryRouter
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.queries.router import QueryRouter
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.workload import number_ranges
 from faults.agent.workload.block_source import ABSENT, ERROR, FAILED, PRESENT, TIP, BlockSource, Reply
 from faults.agent.workload.found_keys import FoundKeys

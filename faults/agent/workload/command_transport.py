@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.node_registry import WatchedNodes
-from faults.agent.monitor.queries.commands import Commands
-from faults.agent.monitor.queries.model import NodeCommand, QueryResult, read_command
+from faults.agent.queries.commands import Commands
+from faults.agent.queries.model import NodeCommand, QueryResult, read_command
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.keys import Key
 from faults.agent.workload.outcomes import REFUSED, UNKNOWN, UNSENT, ClientFailure, Outcome, RefusingExit
 from faults.agent.workload.request_template import RandomWords, substitute

@@ -15,12 +15,12 @@ from collections.abc import Callable
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.node_registry import WatchedNodes
-from faults.agent.monitor.queries.http_parser import MAX_BODY, MalformedResponse, Response
-from faults.agent.monitor.queries.model import HttpQuery
-from faults.agent.monitor.queries.socket_errors import REASONS, reason_of
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.queries.http_parser import MAX_BODY, MalformedResponse, Response
+from faults.agent.queries.model import HttpQuery
+from faults.agent.queries.socket_errors import REASONS, reason_of
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 
 _READ_SIZE = 1 << 14
 _IDLE_S = 1.5

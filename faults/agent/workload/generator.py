@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.dispatch import Request
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
-from faults.agent.monitor.node_registry import WatchedNodes
-from faults.agent.monitor.queries.router import QueryRouter
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.queries.router import QueryRouter
+from faults.agent.worker.dispatch import Request
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.chain_reader import ChainReader
 from faults.agent.workload.cpu_pressure import CpuPressure
 from faults.agent.workload.evm.execution_reader import ExecutionReader

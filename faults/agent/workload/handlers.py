@@ -1,4 +1,7 @@
-"""The load generator's request handlers."""
+"""The load generator's request handlers. Each request names its workload in ``load``.
+
+Every host receives every workload, because a host that sends nothing may still read writes back.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +9,11 @@ import resource
 import socket
 from collections.abc import Callable
 
-from faults.agent.monitor.agent_stream import AgentStream
-from faults.agent.monitor.dispatch import Request, dispatch_request
-from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.node_registry import WatchedNodes
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.agent_stream import AgentStream
+from faults.agent.worker.dispatch import Request, dispatch_request
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload import number_ranges
 from faults.agent.workload.generator import Workload
 from faults.agent.workload.scheduler import RequestScheduler
@@ -47,7 +50,13 @@ class WorkloadServer:
         request.ok({})
 
     def _do_load(self, request: Request) -> None:
-        """Start a workload, sharing half of the open-file limit among its streams and readers."""
+        """Start a workload, sharing half of the open-file limit among its streams and readers.
+
+        ``at``, ``every`` and ``timeout`` schedule the requests, ``prefix`` begins their keys, and ``seed``
+        determines their words. Each of ``streams``, ``reads``, ``finds`` and ``walks`` has a ``node`` and a
+        request (see ``transports``). A stream also has its index, ``stream``. ``executions`` lists the
+        endpoints that report how their nodes ran EVM contracts.
+        """
         name = str(request.fields["load"])
         if name in self._workloads:
             raise Refused(f"the workload {name!r} already exists")
@@ -76,11 +85,15 @@ class WorkloadServer:
         return workload
 
     def _do_unload(self, request: Request) -> None:
-        """Stop a workload's requests, and reply once all their outcomes are reported."""
+        """Stop a workload's requests, and reply with each node's ``sent`` once all outcomes are reported."""
         self._workload_of(request).stop(request.ok)
 
     def _do_hand_over(self, request: Request) -> None:
-        """Hand nodes over to another host's load generator; ``of`` maps each to its first request there."""
+        """Hand nodes over to another host's load generator; ``of`` maps each to its first request there.
+
+        The other generator reads blocks from the beginning, because duplicate detection needs the whole
+        chain.
+        """
         self._workload_of(request).hand_over(request.fields["of"])
         request.ok({})
 
@@ -90,7 +103,11 @@ class WorkloadServer:
         request.ok({})
 
     def _do_seek(self, request: Request) -> None:
-        """Start the final read-back of the keys in ``of`` and ``optional``, and reply when it ends."""
+        """Start the final read-back of the keys in ``of`` and ``optional``, and reply when it ends.
+
+        Both map a stream to ranges of request numbers. ``streams`` has the key lookups; without them, the
+        chains are audited. The reply maps each of ``nodes`` to true, or to the reason for an incomplete read.
+        """
         required, optional = (
             {int(stream): number_ranges.read(text) for stream, text in ranges_by_stream.items()}
             for ranges_by_stream in (request.fields["of"], request.fields.get("optional") or {})

@@ -14,7 +14,7 @@ from itertools import chain
 from time import monotonic
 from types import MappingProxyType
 
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.workload.found_keys import FoundKeys
 from faults.agent.workload.keys import Key, stream_prefix
 from faults.agent.workload.outcomes import ACKED, REFUSED, TWICE, UNKNOWN, UNSENT, WRONG, Outcome

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Any
 
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
 
 _PREFIX = re.compile(r"[A-Za-z][A-Za-z0-9]{2,30}")
 _TRANSACTIONS = re.compile(r"(?i)txs?|txns|transactions|extrinsics|messages")

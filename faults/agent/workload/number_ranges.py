@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
 
 MOST = 999_999_999
 """The highest number of a request: keys have nine digits."""

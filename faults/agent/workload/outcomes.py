@@ -1,4 +1,10 @@
-"""Classifies a response: the request succeeded, definitely failed, or has an unknown outcome. Pure."""
+"""Classifies a response: the request succeeded, definitely failed, or has an unknown outcome. Pure.
+
+A request is acknowledged if the status is 2xx, the body has no error, and ``ok`` holds. It is refused after a
+4xx other than 408, a 2xx for which ``ok`` fails, a JSON-RPC error from -32600 to -32602, or a failure to
+connect. Anything else is unknown, such as a 5xx, a timeout, a connection that closed after sending began, or
+invalid JSON.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +14,8 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from faults.agent.excerpt import CUT, END, excerpt
-from faults.agent.reply import Refused
+from faults.agent.protocol.excerpt import CUT, END, excerpt
+from faults.agent.protocol.reply import Refused
 
 ACKED, REFUSED, UNKNOWN = "acked", "refused", "unknown"
 UNSENT = "unsent"

@@ -19,13 +19,13 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
-from faults.agent.excerpt import excerpt
 from faults.agent.kernel import syscalls
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
-from faults.agent.monitor.node_registry import WatchedNodes
-from faults.agent.monitor.queries.commands import ERRORS, describe_exit, spawn
-from faults.agent.monitor.queries.model import NodeCommand, read_command
-from faults.agent.reply import Refused
+from faults.agent.protocol.excerpt import excerpt
+from faults.agent.protocol.reply import Refused
+from faults.agent.queries.commands import ERRORS, describe_exit, spawn
+from faults.agent.queries.model import NodeCommand, read_command
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.keys import Key
 from faults.agent.workload.outcomes import (
     DONE,

@@ -12,8 +12,8 @@ from math import ceil
 from time import monotonic
 from typing import Any
 
-from faults.agent.excerpt import excerpt
-from faults.agent.reply import Refused
+from faults.agent.protocol.excerpt import excerpt
+from faults.agent.protocol.reply import Refused
 from faults.agent.workload import outcomes
 from faults.agent.workload.keys import Key
 from faults.agent.workload.register_operations import (

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from string import ascii_lowercase
 from typing import Any
 
-from faults.agent.monitor.queries.model import HttpQuery, read_request
+from faults.agent.queries.model import HttpQuery, read_request
 from faults.agent.workload.keys import DOLLAR
 
 _PLACEHOLDER = re.compile(r"\$(key_base64|key_hex|key|word|number)")

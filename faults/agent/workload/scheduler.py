@@ -14,7 +14,7 @@ from collections.abc import Callable
 from itertools import count
 from time import monotonic
 
-from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.worker.event_loop import MonitorLoop
 
 TURN_S = 0.001
 _MAX_SLEEP_S = 0.02

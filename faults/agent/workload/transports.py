@@ -1,4 +1,14 @@
-"""Workload transports. Each reports exactly one outcome (see ``outcomes``) per request."""
+"""Workload transports. Each reports exactly one outcome (see ``outcomes``) per request.
+
+A request is an HTTP request or a ``command`` as in ``queries.model``, or a long-running ``program``. A stream
+with ``evm`` sends signed transactions (``evm.transport``), and one with ``register`` reads and writes
+registers. These fields classify a response:
+
+- ``ok``: a ``ResponseCondition`` that must hold.
+- ``errors``: JSON paths that must be absent, empty or zero.
+- ``value``: the ``Value`` that a lookup must return.
+- ``rpc``: whether the request is JSON-RPC, so that a response with ``error`` is no success.
+"""
 
 from __future__ import annotations
 
@@ -8,8 +18,8 @@ from functools import partial
 from time import monotonic
 from typing import Any, Protocol
 
-from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.command_transport import CommandTransport
 from faults.agent.workload.connection_pool import Pool
 from faults.agent.workload.evm.transport import EvmTransport

@@ -26,6 +26,7 @@ import runner
 from runner.campaigns.attestation import signatures
 from runner.campaigns.gate import folder as gates
 from runner.records import compression
+from runner.records.migration.gates import covers_all_files
 from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.records.running_programs import Running, RunningProgram
 
@@ -33,7 +34,7 @@ FILE = "evidence.json"
 SIGNATURE = f"{FILE}.sig"
 GATE_FILES = (gates.FILE, "summary.md")
 RUN_FILES = ("journal.jsonl", "scenario.yaml", "plan.json", "verdict.json")
-"""The only files that schema 0 covers. Schema 1 covers everything but the nodes' data and hidden files."""
+"""The core files of a run, which every manifest covers."""
 SCHEMA = 1
 MAX_BYTES = 64 << 20
 """Size limit for a manifest, a result file or one journal line."""
@@ -158,11 +159,10 @@ def _is_covered(subpath: str, known: Manifest | None, *, is_file: bool) -> bool:
 
     ``known`` is the existing manifest that is being verified, or None when a new one is written. Every
     manifest covers the core files, such as verdicts and journals, and the paths that it lists itself. All
-    other regular files are covered unless they are hidden, or the manifest has the old schema 0.
+    other regular files are covered unless they are hidden, or the manifest covers only the core files.
     """
-    covers_all_files = known is None or known.schema_ > 0
     is_hidden = "/." in f"/{subpath}"
-    if is_file and covers_all_files and not is_hidden:
+    if is_file and not is_hidden and (known is None or covers_all_files(known.schema_)):
         return True
     return _is_core(subpath) or (known is not None and subpath in known.files)
 
@@ -233,9 +233,7 @@ def read(path: Path) -> tuple[Manifest, bytes]:
             f"{file}: invalid manifest: {location[:80] or 'top level'}: {first_error['msg']}"
         ) from None
     for name in manifest.files:
-        # Schema 0 may list only the core files. Later schemas may list any path inside the folder.
-        is_allowed = _is_inside(name) if manifest.schema_ else _is_core(name)
-        if not is_allowed:
+        if not _is_inside(name):
             raise ManifestError(
                 f"{file}: invalid manifest entry '{name[:200]}': expected a gate or run file in this folder"
             )
@@ -292,7 +290,7 @@ def _is_inside(name: str) -> bool:
 
 
 def _is_core(name: str) -> bool:
-    """Return whether a path is hashed under every version of the manifest schema."""
+    """Return whether a path is one that every manifest covers."""
     *folders, file_name = name.split("/")
     if not folders:
         return file_name in (*GATE_FILES, *RUN_FILES)
@@ -352,16 +350,9 @@ def _hash_file(
             if is_journal and run_metadata is not None:
                 run_metadata.append({**_journal_metadata(content), "running": _running(file.parent)})
                 content.seek(0)
-            folder_content.files[name] = _sha256(content)
+            folder_content.files[name] = hashlib.file_digest(content, "sha256").hexdigest()
     except compression.CorruptFileError:
         folder_content.files[name] = ""
-
-
-def _sha256(content: IO[bytes]) -> str:
-    digest = hashlib.sha256()
-    while chunk := content.read(1 << 20):
-        digest.update(chunk)
-    return digest.hexdigest()
 
 
 def _journal_metadata(journal: IO[bytes]) -> dict[str, Any]:

@@ -10,10 +10,11 @@ import hashlib
 import os
 from pathlib import Path
 
-from runner.campaigns import trial_records
 from runner.campaigns.attestation import manifest, signatures
 from runner.campaigns.attestation.verification import Finding, compare_files
 from runner.campaigns.gate import folder, state
+from runner.campaigns.trials import trial_records
+from runner.records.migration.attempts import are_rebuilt
 
 
 def alterations(path: Path) -> list[str]:
@@ -55,9 +56,9 @@ def _blocks_resume(finding: Finding, stored_manifest: manifest.Manifest, path: P
                 return False
         return True
     if top_name == folder.FILE:
-        # A resume rewrites gate.json. But without a folder of trial records, the gate is from an earlier
-        # version, which kept those records in gate.json.
-        return not (path / trial_records.FOLDER).is_dir()
+        return are_rebuilt(
+            path
+        )  # a resume rewrites this file, so it matters only if the records come from it
     if finding.what == "missing" and rest[1:] == ["report.html"]:
         return False  # it is generated again
     return top_name in (trial_records.FOLDER, trial_records.TRIALS)

@@ -24,8 +24,8 @@ from runner.campaigns.attestation.manifest import (
 )
 from runner.campaigns.gate import folder as gates
 from runner.campaigns.gate import state
-from runner.campaigns.gate.never_rule import stored_scenario
 from runner.campaigns.model import Result
+from runner.campaigns.trials.never_rule import stored_scenario
 from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.records.blind_spots import covered

@@ -31,7 +31,7 @@ from runner.campaigns.cluster.trial_job import (
 )
 from runner.campaigns.errors import SetupError
 from runner.campaigns.scheduler import Key, TrialProcesses
-from runner.campaigns.trial_processes import POLL_INTERVAL_S, EventCallback, ProcessExit
+from runner.campaigns.trials.trial_processes import POLL_INTERVAL_S, EventCallback, ProcessExit
 from runner.exporters.exporter import RUN_KEY
 from runner.networks import drivers
 from runner.networks.base import NetworkError

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 MAX_TRIAL_BYTES = 128 * 1024 - 64
 """Size limit of one environment variable in bytes, just below Linux's MAX_ARG_STRLEN."""
-ENTRYPOINT = ("python3", "-m", "runner.cli.inside")  # the old path also works in images of older releases
+ENTRYPOINT = ("python3", "-m", "runner.campaigns.cluster.pod_entrypoint")
 RETRY_WITHIN_S = 60.0
 """How long to retry a lost cluster connection while following a trial."""
 PAUSE_S = 1.0

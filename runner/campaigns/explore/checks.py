@@ -16,17 +16,19 @@ from runner.scenario.checks.waivers import WHOLE_RUN
 from runner.scenario.checks.windows import DEADLINE_S, within_and_hold
 from runner.scenario.model import Expectation, Named, Scenario
 from runner.scenario.observers.observe import facts_of, protocols_of, queries_of
+from runner.scenario.resolved_keys import RESOLVED, STANDARD
 from runner.scenario.standard.deadline import OUTAGES_PER_DEADLINE
-from runner.scenario.validation import RESOLVED, STANDARD
 
 Timeline = Sequence[Mapping[str, Any]]
 
 
 def with_checks(scenario: Scenario, timeline: Timeline) -> Mapping[str, Any]:
     """Return the scenario's document with the standard checks and waivers for a generated timeline."""
-    document = without_step_targets(scenario.resolved, {step.name for step in scenario.timeline})
-    if scenario.format == 1:
-        return _with_availability(document, scenario)
+    document: Mapping[str, Any] = without_step_targets(
+        scenario.resolved, {step.name for step in scenario.timeline}
+    )
+    if not scenario.has_standard_recovery:
+        document = _with_availability(document, scenario)
     widened = [
         waiver.model_dump(mode="json", exclude={"steps"}, exclude_none=True)
         for waiver in whole_run_waivers(scenario, timeline)
@@ -44,10 +46,11 @@ def declared_waivers(scenario: Scenario) -> list[Waiver]:
 def whole_run_waivers(scenario: Scenario, timeline: Timeline) -> list[Waiver]:
     """Return the waivers that one of these steps extends to its whole trial, as no step can be blamed."""
     names = {name for step in timeline for name in (step.get("name"), kind_of(step))}
+    checks = WHOLE_RUN & (scenario.standard | scenario.passive)
     return [
         waiver
         for waiver in declared_waivers(scenario)
-        if waiver.check in WHOLE_RUN & scenario.standard and names.intersection(waiver.steps or ())
+        if waiver.check in checks and names.intersection(waiver.steps or ())
     ]
 
 
@@ -59,7 +62,7 @@ def availability_checks(expectation: Expectation) -> Iterator[Available]:
 
 
 def _with_availability(document: Mapping[str, Any], scenario: Scenario) -> Mapping[str, Any]:
-    """Add the standard check ``available`` to a scenario in format 1, unless it sets a limit of its own."""
+    """Add the standard check ``available``, unless the scenario sets a limit of its own."""
     if own := [(one, check) for one in scenario.explicit for check in availability_checks(one)]:
         if any(one.phase == "always" for one, _ in own):
             return document
@@ -75,7 +78,7 @@ def _with_availability(document: Mapping[str, Any], scenario: Scenario) -> Mappi
         if isinstance(part, Named) and isinstance(part.predicate, Progress)
     }
     deadline_s = max(within_and_hold(one, scenario.network.units)[0] for one in recoveries)
-    # Format 1 does not wait to see whether the chain is idle or slow. So only the facts that the scenario
+    # Such a run does not wait to see whether the chain is idle or slow. So only the facts that the scenario
     # names must rise, and they may need all of its deadline for that.
     if rising and deadline_s > DEADLINE_S / OUTAGES_PER_DEADLINE:
         deadline_s *= OUTAGES_PER_DEADLINE

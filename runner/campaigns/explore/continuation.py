@@ -18,6 +18,7 @@ from runner.campaigns.explore.findings import FILE, Counterexample, Coverage
 from runner.campaigns.explore.search_space import Schedule, SearchSpace
 from runner.campaigns.gate.folder import TRIALS
 from runner.input_files import read_json
+from runner.records.migration import searches
 from runner.records.standard_checks import Derived
 from runner.scenario.model import Scenario
 
@@ -37,7 +38,7 @@ class PendingRerun:
 
 @dataclass
 class Earlier:
-    """The part of ``search.json`` from which a search continues. Older versions lack some of it."""
+    """The part of ``search.json`` from which a search continues."""
 
     seed: int | None = None
     scenario: str = ""
@@ -78,8 +79,9 @@ def stored_work(cases: Sequence[Counterexample], reruns: Sequence[PendingRerun] 
 def read_earlier(folder: Path, scenario: str) -> Earlier:
     """Read a search's state, which must be that of the named scenario. Raises SetupError."""
     try:
-        earlier = _EARLIER.validate_python(read_json(folder / FILE) if (folder / FILE).exists() else {})
-    except (OSError, ValueError):
+        stored = read_json(folder / FILE) if (folder / FILE).exists() else {}
+        earlier = _EARLIER.validate_python(searches.upgrade(stored))
+    except (OSError, ValueError, TypeError, AttributeError):
         raise SetupError(f"{folder / FILE} is damaged; remove it, or choose another --out") from None
     if earlier.scenario not in ("", scenario):
         raise SetupError(
@@ -87,22 +89,13 @@ def read_earlier(folder: Path, scenario: str) -> Earlier:
         )
     # The folder may have moved, for example between two CI jobs.
     earlier.cases = [replace(c, run=c.run and folder / TRIALS / c.run.name) for c in earlier.cases]
-    earlier.cases = [_with_standard_name(case) if case.limit else case for case in earlier.cases]
     return earlier
-
-
-def _with_standard_name(finding: Counterexample) -> Counterexample:
-    """Rename the expectation that earlier releases added in place of the standard check ``available``."""
-    symptom, old, new = finding.symptom, "availability", "quorum available"
-    if symptom.group != old:
-        return finding
-    return replace(finding, symptom=replace(symptom, key=symptom.key.replace(old, new, 1), group=new))
 
 
 def is_relaxed(limit: str, scenario: Scenario) -> bool:
     """Return whether the scenario has replaced or raised the chosen ``limit`` that a finding violated."""
     old, new = (re.search(r"[\d.]+(?= s )", text) for text in (limit, chosen_limit(scenario)))
-    return scenario.format == 1 and not (old and new and float(new[0]) <= float(old[0]))
+    return not (scenario.has_standard_recovery or (old and new and float(new[0]) <= float(old[0])))
 
 
 def can_rerun(stored: Counterexample | PendingRerun, space: SearchSpace) -> bool:

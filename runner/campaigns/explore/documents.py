@@ -12,14 +12,14 @@ from typing import Any
 
 from runner.campaigns.explore.checks import Timeline, availability_checks, with_checks
 from runner.campaigns.explore.step_names import readable, seed_names
-from runner.chaostoolkit.translation.yaml_writer import comment, items, lines
 from runner.networks.drivers import nodes_of
 from runner.plan.model import Plan, PlanError
 from runner.plan.planner import make
 from runner.predicates.service.available import Available
 from runner.scenario import load
 from runner.scenario.model import Scenario
-from runner.scenario.validation import OPTIONAL, RESOLVED, SEED_NAMES, STANDARD
+from runner.scenario.resolved_keys import OPTIONAL, RESOLVED, SEED_NAMES, STANDARD
+from runner.yaml_writer import comment, items, lines
 
 MISSING = "10%"
 """The gaps that a trial tolerates. Some faults silence a running node, as a stalled disk does."""
@@ -77,7 +77,7 @@ def _generalize(expectation: Mapping[str, Any]) -> Mapping[str, Any]:
 def required_availability(scenario: Scenario) -> Available | None:
     """Return the ``available`` predicate with the longest limit that the generated scenarios check."""
     searched: Scenario | None = scenario
-    if scenario.format == 1:
+    if not scenario.has_standard_recovery:
         searched = load(with_timeline(scenario, scenario.resolved.get("timeline") or ())).scenario
     invariants = [one for one in searched.expect if one.phase == "always"] if searched else []
     checks = (check for one in invariants for check in availability_checks(one))
@@ -85,8 +85,9 @@ def required_availability(scenario: Scenario) -> Available | None:
 
 
 def chosen_limit(scenario: Scenario) -> str:
-    """Describe the availability limit if the search added it to a scenario in format 1; otherwise ""."""
-    is_stated = scenario.format > 1 or any(any(availability_checks(one)) for one in scenario.explicit)
+    """Describe the availability limit if the search added it to the scenario; otherwise ""."""
+    has_own = any(any(availability_checks(one)) for one in scenario.explicit)
+    is_stated = scenario.has_standard_recovery or has_own
     if is_stated or scenario.network.recovery or not (check := required_availability(scenario)):
         return ""
     return (

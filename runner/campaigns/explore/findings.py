@@ -12,9 +12,9 @@ from runner.campaigns.explore.search_space import Schedule
 from runner.campaigns.explore.step_names import readable, readable_names, renamed
 from runner.campaigns.explore.symptoms import Symptom
 from runner.campaigns.explore.trials import AWAIT_SYNC
-from runner.chaostoolkit.translation.yaml_writer import comment
 from runner.judge.live.early_result import is_proved
 from runner.records.verdict import FaultVerdict
+from runner.yaml_writer import comment
 
 FILE = "search.json"
 MAX_MISSES = 2

@@ -13,7 +13,6 @@ from typing import Any
 from faults.agent.storage import power
 from faults.fields import has_selector
 from runner import input_files
-from runner.campaigns import network_reset
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.checks import condition_of
 from runner.campaigns.explore.documents import plan_timeline, required_availability
@@ -28,6 +27,7 @@ from runner.campaigns.explore.search_space import (
     upgrades,
 )
 from runner.campaigns.model import Reset
+from runner.campaigns.trials import network_reset
 from runner.engine.recovery_wait import LATE_WINDOW_S
 from runner.judge.signals.expressions import required_facts
 from runner.networks.drivers import is_disposable
@@ -64,8 +64,8 @@ def load_space(
         outages=frozenset(range(len(templates) - len(outages), len(templates))),  # they come last
     )
     space = with_waits(space, scenario)
-    # In format 2, only a steady state shows which fact rises.
-    return space if scenario.format == 1 else replace(space, service={})
+    # For the standard checks, only a steady state shows which fact rises.
+    return replace(space, service={}) if scenario.has_standard_recovery else space
 
 
 def with_waits(space: SearchSpace, scenario: Scenario) -> SearchSpace:
@@ -84,7 +84,7 @@ def with_waits(space: SearchSpace, scenario: Scenario) -> SearchSpace:
 def _has_leader(scenario: Scenario) -> bool:
     network = scenario.network
     facts = (facts_of(queries_of(network, group)) for group in network.groups if not group.helper)
-    is_observed = scenario.format > 1 and all("leader" in own for own in facts)
+    is_observed = scenario.has_standard_recovery and all("leader" in own for own in facts)
     return is_observed or "leader" in required_facts(scenario)
 
 

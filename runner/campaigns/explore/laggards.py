@@ -12,11 +12,11 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from runner.campaigns.explore.pace import fault_span
+from runner.evidence.observed.snapshot import Snapshot
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict
 from runner.scenario.model import Scenario
+from runner.state.occurrences import Event
 
 
 class _Recovery(NamedTuple):

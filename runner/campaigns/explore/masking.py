@@ -7,7 +7,7 @@ from math import inf, nextafter
 
 from faults.conditions.syscalls import SyscallRules
 from faults.model import LinkCondition, Status
-from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S
+from runner.measurements.measurement import BEFORE_END_S, SETTLE_S
 from runner.plan.changes import model_at, phases
 from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
 

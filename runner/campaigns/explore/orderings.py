@@ -10,9 +10,9 @@ from runner.campaigns.explore.pace import claimed_leaders
 from runner.campaigns.explore.search_space import GeneratedStep, Schedule, SearchSpace
 from runner.judge.live.early_result import is_proved
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict
 from runner.scenario.model import Scenario
+from runner.state.occurrences import Event
 
 CLASSES = {
     **dict.fromkeys(("kill", "restart", "churn"), "crash"),

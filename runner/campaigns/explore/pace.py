@@ -10,13 +10,13 @@ from typing import Any, NamedTuple
 
 from faults.node_references import resolve_node_reference
 from runner.campaigns.explore.search_space import Schedule, SearchSpace
-from runner.judge.decision.targets import Roster
+from runner.evidence.decision.targets import Roster
+from runner.evidence.observed.snapshot import Snapshot
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.live_recovery import LiveRecovery
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict
 from runner.scenario.model import Scenario
+from runner.state.occurrences import Event
 
 NOMINAL_S = 5.0
 """The slowest recovery or election that the default durations suit: a fault of 10 s lasts twice as long."""

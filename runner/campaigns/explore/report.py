@@ -10,10 +10,10 @@ from urllib.parse import quote
 
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.findings import FILE
-from runner.campaigns.trial_records import TRIALS
-from runner.chaostoolkit.translation.yaml_writer import flow
+from runner.campaigns.trials.trial_records import TRIALS
 from runner.input_files import read_json
 from runner.reports.digest.run import stored_failures
+from runner.yaml_writer import flow
 
 
 def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:

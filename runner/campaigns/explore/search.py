@@ -29,7 +29,7 @@ from runner.campaigns.explore.hazards import (
     power_loss_defaults,
 )
 from runner.campaigns.explore.inputs import outage_s, with_waits
-from runner.campaigns.explore.investigation import CONFIRMATION_RUNS, FOUND, Case
+from runner.campaigns.explore.investigation import Case
 from runner.campaigns.explore.laggards import first_laggard
 from runner.campaigns.explore.orderings import CLASSES, possible_orderings, verified_orderings
 from runner.campaigns.explore.pace import MAX_SCALE, Pace, measure
@@ -37,25 +37,19 @@ from runner.campaigns.explore.progress_timer import repeating
 from runner.campaigns.explore.rechecks import Rechecker
 from runner.campaigns.explore.schedule_queue import (
     HAZARDS_FROM,
-    MAX_GENERATION_ATTEMPTS,
     Budget,
     ScheduleQueue,
 )
 from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
-from runner.campaigns.explore.trials import AWAIT_SYNC, Interrupted, SearchError, Trial
+from runner.campaigns.explore.trials import AWAIT_SYNC, SearchError, Trial
 from runner.judge.excuses.host_stalls import REMEDY as MORE_RESOURCES
 from runner.judge.live.early_result import is_proved
 from runner.records.run_directory import RunDirectory
 from runner.records.standard_checks import Derived
 from runner.records.verdict import FaultVerdict
 from runner.scenario.checks.standard_checks import bind
-
-__all__ = [
-    "CONFIRMATION_RUNS", "FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search",
-    "SearchError",
-]  # fmt: skip
 
 PROGRESS_EVERY_S = 25.0
 SHRINKING_SHARE = 0.1
@@ -90,7 +84,7 @@ class Search(Rechecker):
     _impossible_reruns: list[PendingRerun] = field(default_factory=list)
     """Those of earlier searches with other faults, which stay pending."""
     _derived: Derived | None = None
-    """What the first steady state showed, to which the schedules are adapted in format 2."""
+    """What the first steady state showed, to which the schedules of the standard checks are adapted."""
 
     def continue_from(self, earlier: Earlier) -> None:
         """Take over the coverage, findings and pending reruns of the earlier searches in the folder."""
@@ -98,7 +92,7 @@ class Search(Rechecker):
         self.coverage = replace(earlier.coverage, skipped=[])
         self.seed = self.seed if earlier.seed is None else earlier.seed  # the findings' targets depend on it
         self._cases = [Case(finding, is_earlier=True) for finding in earlier.cases]
-        if earlier.derived and self.scenario.format > 1:
+        if earlier.derived and self.scenario.has_standard_recovery:
             self._adopt(earlier.derived)
         self._reruns = [one.schedule for one in earlier.reruns if can_rerun(one, self.space)]
         self._impossible_reruns = [one for one in earlier.reruns if not can_rerun(one, self.space)]
@@ -109,7 +103,7 @@ class Search(Rechecker):
             )
 
     def _record(self, trial: Trial, *, is_new: bool) -> None:
-        if self.scenario.format > 1 and self._derived is None:
+        if self.scenario.has_standard_recovery and self._derived is None:
             steady = next((event for event in self._journal(trial) if event["event"] == "steady"), None)
             if steady:
                 self._adopt(Derived.from_json(steady.get("derived") or {}))
@@ -131,7 +125,7 @@ class Search(Rechecker):
         if not any(e.phase == "after" for e in self.scenario.expect):
             raise SearchError(
                 "the scenario has no 'after' expectation; add one so that recovery can be checked"
-                + (", or write seatrial: 2" if self.scenario.format == 1 else "")
+                + ("" if self.scenario.has_standard_recovery else ", or write seatrial: 2")
             )
         budget = Budget(most, within_s, self._clock.now)
         queue = ScheduleQueue(self.scenario, self.space, self.seed, budget, self.pace)

@@ -6,9 +6,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from runner.judge.findings.share import names
+from runner.evidence.findings.share import names
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.state.occurrences import Event
 from runner.networks.drivers import nodes_of
 from runner.predicates.service.available import Available
 from runner.records.cause import BOUND, Cause
@@ -16,6 +15,7 @@ from runner.records.migration.verdicts import symptom as generalized
 from runner.records.seriousness import LIVENESS, failure_rank
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario.model import Scenario
+from runner.state.occurrences import Event
 from runner.workload.history import WorkloadHistory
 from runner.workload.losses import AffectedWrite, affected_writes, may_be_more, missing
 

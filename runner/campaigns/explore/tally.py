@@ -9,7 +9,7 @@ from pathlib import Path
 
 from runner.campaigns.explore.trials import COMPLETED, stored_verdict
 from runner.campaigns.gate.folder import TRIALS
-from runner.campaigns.history import read_history
+from runner.campaigns.trials.history import read_history
 from runner.judge.live.early_result import is_proved
 from runner.records.exit_codes import INCONCLUSIVE
 from runner.records.migration.verdicts import has_only_fault_gaps

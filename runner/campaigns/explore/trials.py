@@ -20,20 +20,20 @@ from runner.campaigns.gate.gate_file import shared_network
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import GateTrial, Reset, Result
 from runner.campaigns.trial_identity import Identity, conflicts
-from runner.campaigns.trial_pool import TrialPool
-from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
+from runner.campaigns.trials.trial_pool import TrialPool
+from runner.campaigns.trials.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
 from runner.engine.early_end import EarlyEndMode
 from runner.engine.run import RunOptions
 from runner.engine.trial_request import TrialRequest
 from runner.input_files import read_json
 from runner.judge.excuses.host_stalls import REMEDY as MORE_RESOURCES
-from runner.judge.state.occurrences import Event
 from runner.judge.verdict.outcome import UNVERIFIED
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory, folder_name
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario.model import Scenario
+from runner.state.occurrences import Event
 
 UNREPLICATED_S = 0.5
 """A fault may also lose the writes that were acknowledged this long before it."""
@@ -135,7 +135,7 @@ class Trial:
     def suspect(self) -> str:
         """The name of the fault that probably made the network lose or duplicate writes, or ""."""
         loads = self.verdict.workload.values() if self.verdict else ()
-        lost_writes = [write for load in loads for write in load.astray]
+        lost_writes = [write for load in loads for write in load.anomalies]
         return self.fault_before(min((write.acknowledged_s for write in lost_writes), default=-math.inf))
 
     def fault_before(self, at_s: float) -> str:

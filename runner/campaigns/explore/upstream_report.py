@@ -15,11 +15,11 @@ from runner.advised_commands import command
 from runner.campaigns.explore.continuation import RESOLVED
 from runner.campaigns.explore.findings import Counterexample
 from runner.campaigns.explore.search_space import kind_of
-from runner.judge.state.occurrences import Event
 from runner.records.journal import JournalError, Reader
 from runner.reports.digest.run import stored_failures
 from runner.reports.digest.text import fenced, markdown_block
 from runner.reports.html.log_reading import NodeLogs, printable
+from runner.state.occurrences import Event
 
 MAX_NODES = 5
 MAX_LINES = 8

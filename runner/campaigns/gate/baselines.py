@@ -91,7 +91,7 @@ def read(path: Path) -> Baseline:
             recoveries={name: tally.recoveries for name, tally in tallies.items()},
             identities={name: tally.identity for name, tally in tallies.items()},
             problem=f"the baseline is unusable: {invalid}" if invalid else "",
-            params=conceal_params(gate_state.gate.params, keep=False),  # earlier releases stored secrets
+            params=conceal_params(gate_state.gate.params, keep=False),
         )
     # Without trials, use the results that gate.json records.
     stored = folder.read(path)

@@ -1,18 +1,17 @@
-"""The rules of every gate in format 2, and the lists of what its trials left unchecked. Pure."""
+"""A gate's built-in rules on damage and liveness, and the lists of what its trials left unchecked. Pure."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import asdict
 from typing import Any
 
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Result
-from runner.records.blind_spots import Incident
-from runner.records.checks import damage_of
+from runner.records.built_in_rules import ALL_RULES
+from runner.records.checks import IncidentKind
 from runner.records.standard_checks import AppliedWaiver, NotChecked
-from runner.records.verdict import Verdict
 from runner.reports.formatting import count
 
 DAMAGE, LIVENESS = "no damage", "liveness"
@@ -23,48 +22,31 @@ _HALTED = (
 )
 
 
-def damage_in(verdict: Verdict) -> tuple[Incident, ...]:
-    """Return the first instance of each kind of damage in a run that no waiver covers."""
-    found: dict[str, Incident] = {}
-    for incident in (*(one for one in verdict.incidents if one.is_damage), *_violations(verdict)):
-        found.setdefault(incident.kind, incident)
-    return tuple(found.values())
+def no_damage(results: Sequence[Result], kinds: Collection[IncidentKind] = ALL_RULES.damage) -> Rule:
+    """Check that no trial recorded damage of these kinds, which include crashes, whatever its verdict.
 
-
-def _violations(verdict: Verdict) -> Iterator[Incident]:
-    for result in (one for one in verdict.expectations if one.verdict == "violated"):
-        for cause in result.causes:
-            if (kind := damage_of(cause)) and (result.standard or not _is_waived(cause.condition, verdict)):
-                yield Incident(kind, result.failed_s or 0.0, (), f"{result.name}: {result.reason}")
-
-
-def _is_waived(check: str, verdict: Verdict) -> bool:
-    whole = (one for one in verdict.waivers if not (one.steps or one.nodes or one.fact or one.line))
-    return any(one.check == check for one in whole)
-
-
-def is_idle(verdict: Verdict) -> bool:
-    """Return whether a run examined no liveness: its chain stood still, and no workload had to be served."""
-    has_workload = bool(verdict.workload) and not _is_waived("serves", verdict)
-    return not has_workload and any(one.cause == "idle" for one in verdict.not_checked)
-
-
-def no_damage(results: Sequence[Result]) -> Rule:
-    """Check that no trial recorded damage, whatever its verdict. ``results`` include the interrupted ones."""
+    ``results`` include the interrupted trials.
+    """
     rule = Rule(DAMAGE)
     for result in results:
-        rule.failures += [f"{result.trial}: {incident.text}" for incident in result.damage]
-        rule.gaps += [
-            f"{result.trial}: {one.reason}" for one in result.not_checked if one.cause == "suspected"
-        ]
+        rule.failures += [f"{result.trial}: {one.text}" for one in result.damage if one.kind in kinds]
+        if "lost_block" in kinds:
+            suspected = (one for one in result.not_checked if one.cause == "suspected")
+            rule.gaps += [f"{result.trial}: {one.reason}" for one in suspected]
         early = [one.text for one in result.incidents if one.kind == "crash" and not one.waived]
         if result.crashed_at_start or (early and not result.counts):
             rule.gaps.append(f"{result.trial}: a node crashed at start-up: {[*early, *result.reasons][0]}")
-        elif early and not result.damage:
+        elif early and not any(one.kind in kinds for one in result.damage):
             rule.caveats.append(f"{result.trial}: {early[0]}")
+    tolerated = [
+        f"{result.trial}: {one.text}" for result in results for one in result.damage if one.kind not in kinds
+    ]
+    if tolerated:
+        rule.caveats.append(f"damage that 'seatrial: 2' would refuse: {short_list(tolerated)}")
     if results:
         waived = sum(one.waived for result in results for one in result.incidents)
         found = f"only {count(waived, 'waived incident')}" if waived else "none"
+        found = "none that this gate refuses" if tolerated else found
         rule.support.append(f"{found} recorded in {count(len(results), 'trial')}")
     return rule
 

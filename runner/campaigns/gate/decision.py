@@ -70,10 +70,11 @@ def decide(
     # These two rules are listed only if they found one.
     inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
     checked_rules = [rule for rule in inexcusable if rule.gaps]
-    if gate.format > 1:
-        checked_rules.append(damage.no_damage([*results, *interrupted]))
-        if (liveness := damage.liveness([*results, *interrupted])).gaps:
-            checked_rules.append(liveness)
+    built_in = gate.rules.built_in
+    if built_in.damage:
+        checked_rules.append(damage.no_damage([*results, *interrupted], built_in.damage))
+    if built_in.liveness and (liveness := damage.liveness([*results, *interrupted])).gaps:
+        checked_rules.append(liveness)
     if gate.candidate:
         checked_rules += candidate_rules.unmet(gate, results, interrupted)
         checked_rules += sameness.rules(results, allows_same=gate.candidate.allows_same)

@@ -1,4 +1,16 @@
-"""A gate's folder and its ``gate.json``: the machine-readable decision and a cache of its state."""
+"""A gate's folder and its ``gate.json``: the machine-readable decision and a cache of its state.
+
+Besides the definition, the decision and the trials, ``gate.json`` has these keys:
+
+- ``blind_spots`` and ``not_analysed``: the trials' blind spots, and the trials without that analysis.
+- ``incidents``: the crashes and finality conflicts that violated no expectation.
+- ``caveats``: the limits of a launch that follow from the files alone.
+- ``candidate``: see ``Candidate``. Each series and trial then has a ``role`` (see ``TrialRole``), and each
+  trial the ``versions`` that met its faults.
+- ``regressions``: for each failed ``scenario``, the ``run`` on the previous version, and whether the
+  ``failure`` is ``new``, the ``same``, ``different`` or ``unknown``. Such a repeat has a record in
+  ``attempts/``, but is not among ``trials``, and no rule or summary counts it.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +24,6 @@ from fractions import Fraction
 from pathlib import Path
 from typing import Any
 
-from runner.campaigns import trial_records
-from runner.campaigns import trial_results as records
 from runner.campaigns.gate import coverage, damage
 from runner.campaigns.gate.candidate import regressions
 from runner.campaigns.gate.decision import Decision
@@ -21,8 +31,12 @@ from runner.campaigns.gate.tally import Tally
 from runner.campaigns.model import Candidate, Gate, Result, Rules, Series
 from runner.campaigns.statistics import median_of, quantile
 from runner.campaigns.trial_identity import Identity
+from runner.campaigns.trials import trial_records
+from runner.campaigns.trials import trial_results as records
 from runner.input_files import read_json
+from runner.records.built_in_rules import BuiltInRules
 from runner.records.gate_gaps import Gap
+from runner.records.migration import gates as migration
 from runner.records.run_directory import DirectoryError, RunDirectory
 
 SCHEMA = 0
@@ -42,8 +56,6 @@ class StoredGate:
     answer: str
     is_over: bool
     results: tuple[Result, ...]
-    slower: bool
-    """Whether recovery was slower than in the baseline."""
     identities: Mapping[str, Identity]
     ended_by: str
     invalid: str
@@ -92,7 +104,6 @@ def definition(gate: Gate) -> dict[str, Any]:
     return {
         "schema": SCHEMA,
         "gate": gate.name,
-        **({"format": gate.format} if gate.format > 1 else {}),
         **_left_out_to_json(gate.left_out),
         **({"candidate": asdict(gate.candidate)} if gate.candidate else {}),
         **({"caveats": list(gate.caveats)} if gate.caveats else {}),
@@ -103,6 +114,7 @@ def definition(gate: Gate) -> dict[str, Any]:
         **({"parameters": dict(gate.params)} if gate.params else {}),
         "sha256": gate.sha256,
         "pass": _rules_to_json(gate.rules),
+        "built_in": {**asdict(gate.rules.built_in), "damage": sorted(gate.rules.built_in.damage)},
         "undisturbed": gate.undisturbed,
         "series": [{**_series_to_json(series), "shares": series.network_key} for series in gate.series],
     }
@@ -126,25 +138,24 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
             int(entry["wanted"]),
             values=dict(entry["values"]),
             shares=str(entry.get("shares", "")),
-            ignores=tuple(entry.get("ignores", ())),
-            partial=tuple(entry.get("partial", ())),
-            has_faults=bool(entry.get("has_faults", True)),
+            ignores=tuple(entry["ignores"]),
+            partial=tuple(entry["partial"]),
+            has_faults=bool(entry["has_faults"]),
             optional=bool(entry.get("optional")),
-            is_mixed=bool(entry.get("mixed")),
+            role=entry.get("role"),
         )
         for entry in data["series"]
     )
     return Gate(
         str(data["gate"]),
         series,
-        _rules_from_json(data["pass"]),
+        _rules_from_json(data["pass"], data["built_in"]),
         undisturbed=int(data["undisturbed"]),
         baseline=str(data["baseline"]),
         network=str(data["network"]),
         file=str(data["file"]),
         sha256=str(data["sha256"]),
         params=dict(data.get("parameters", {})),
-        format=int(data.get("format", 1)),
         left_out={str(entry["scenario"]): str(entry["reason"]) for entry in data.get("left_out", ())},
         candidate=Candidate(**data["candidate"]) if "candidate" in data else None,
         caveats=tuple(map(str, data.get("caveats", ()))),
@@ -195,7 +206,7 @@ def _rules_to_json(rules: Rules) -> dict[str, Any]:
     }
 
 
-def _rules_from_json(data: Mapping[str, Any]) -> Rules:
+def _rules_from_json(data: Mapping[str, Any], built_in: Mapping[str, Any]) -> Rules:
     """Rebuild a gate's pass criteria. The limit on inconclusive trials is a count, or a fraction as text."""
     limit = data["inconclusive"]
     return Rules(
@@ -204,6 +215,7 @@ def _rules_from_json(data: Mapping[str, Any]) -> Rules:
         inconclusive=limit if isinstance(limit, int) else Fraction(limit),
         slower=None if data["slower"] is None else float(data["slower"]),
         covers=tuple(map(str, data.get("covers", ()))),
+        built_in=BuiltInRules(frozenset(built_in["damage"]), built_in["liveness"], built_in["all_trials"]),
     )
 
 
@@ -217,7 +229,7 @@ def _series_to_json(series: Series) -> dict[str, Any]:
         "partial": list(series.partial),
         "has_faults": series.has_faults,
         **({"optional": True} if series.optional else {}),
-        **({"mixed": True} if series.is_mixed else {}),
+        **({"role": series.role} if series.role else {}),
     }
 
 
@@ -281,7 +293,7 @@ def open_json(file: Path) -> Iterator[Mapping[str, Any]]:
         data = read_json(file)
         if data["schema"] != SCHEMA:
             raise GateFolderError(f"{file}: unsupported schema {data['schema']}; upgrade Seatrial")
-        yield data
+        yield migration.upgrade_definition(data)
     except OSError as error:
         raise GateFolderError(f"{file}: cannot be read: {error.strerror}") from None
     except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError) as error:
@@ -296,11 +308,6 @@ def read(path: Path) -> StoredGate:
             answer=str(data["answer"]),
             is_over=bool(data["over"]),
             results=tuple(map(records.from_json, data["trials"])),
-            slower=any(
-                recovery.get("slower")
-                for series in data["series"]
-                for recovery in series["recoveries"].values()
-            ),
             identities={
                 series["name"]: Identity.from_json(series["inputs"])
                 for series in data["series"]

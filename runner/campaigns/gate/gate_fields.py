@@ -9,7 +9,6 @@ from typing import Annotated, Any, Literal
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
 from faults.fields import NUMBER, Duration, DurationField, NamesField, Values, as_list, format_value, problem
-from runner.campaigns.gate.candidate.adaptations import Adaptation
 from runner.limits import MAX_JOBS, MAX_TRIALS
 from runner.scenario.document.top_level import FORMATS, TITLE
 
@@ -125,7 +124,7 @@ class SeriesFields(Values):
     installs that version, by default on all groups that declare it."""
     optional: bool = False
     """Whether to leave the scenario out if the network or a host cannot support it, for example for lack of
-    nodes, a fact or a start command. The decision gives the reason. Any other problem is still an error.
+    one of its ``needs``, or of a start command. The decision gives the reason. Any other problem is an error.
     With ``candidate``, a host's gap also needs ``skip_if_unsupported`` in the network file."""
     instead: bool = False
     """Whether the entry only stands in for the one above it, and runs if the network cannot support that."""
@@ -133,11 +132,6 @@ class SeriesFields(Values):
     """Network file to use instead of the scenario's own."""
     name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
     """Name in reports, which must be unique in the gate. Default: the scenario's name."""
-    adapt: Annotated[
-        list[Adaptation], BeforeValidator(as_list, json_schema_input_type=Adaptation | list[Adaptation])
-    ] = Field(default_factory=list)
-    """With ``candidate``, the ways in which the gate fits the scenario to the network, in this order. The
-    standard gate's README describes them."""
     trial: str | None = None
     """With ``candidate``, a label for entries that share their trials: their faults follow each other, each
     after the recovery from the last. Entries stay apart if they differ in more than their faults, such as a
@@ -194,7 +188,8 @@ class GateFields(Values):
 
     seatrial: Annotated[Literal[1, 2], BeforeValidator(_parse_format)]
     """Version of the file format. A gate in format 2 does not launch over damage that any trial recorded,
-    whatever ``pass`` allows, unless it is waived."""
+    whatever ``pass`` allows, unless it is waived. In format 1, that applies only to a crash, a conflict or a
+    lost write."""
     gate: Annotated[str, Field(pattern=f"^{TITLE}$")]
     """Name of the gate."""
     about: str = ""
@@ -203,10 +198,21 @@ class GateFields(Values):
     """Network file for the scenarios that do not define a network."""
     candidate: bool = False
     """Whether to test one release as the standard gate does: every trial begins with an upgrade to the
-    network's last version, the rules ``stops`` and ``checks`` apply, a failed scenario is repeated on the
-    previous version, and ``--jobs`` defaults to ``auto``. Needs format 2, and one network. The gate
-    stops before its first fault if it would check neither progress nor a write, or if it lacks a quorum, a
-    data folder or a host's capability."""
+    network's last version, the rules ``stops`` and ``checks`` apply, and ``--jobs`` defaults to ``auto``.
+    Needs format 2, and one network.
+
+    The gate stops before its first fault, even with ``--all``, if it would check neither progress nor a
+    write, or if it lacks a quorum, a data folder or a host's capability. It starts one trial to find the gaps
+    of the hosts and the steady state. ``checks`` also gives *cannot tell* if the chain did not grow, a
+    declared fact was missing or differed, no lasting connection was seen, a node rejected every request, or
+    ``finalized`` rises so fast that the polls see the nodes at different heights. The gate ends at once if
+    the nodes of its first trial cannot be created, are never ready, or meet the steady state in no sample. It
+    also ends if it has more inconclusive trials than allowed before any other.
+
+    A failed trial is repeated once on the previous version, with the same seed. The failure is the same if
+    that version fails the same check at the same step, and for a crash with the same message; see
+    ``regressions`` in ``gate.json``. There, each trial has a ``role``, which is ``candidate`` or ``mixed``,
+    and the ``versions`` that its faults met."""
     scenarios: Annotated[list[SeriesFields], Field(min_length=1)]
     """Scenarios to run."""
     baseline: str | None = None

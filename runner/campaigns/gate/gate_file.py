@@ -14,22 +14,22 @@ from pathlib import Path
 from typing import Any
 
 import runner.predicates.predicate
-from runner.campaigns import network_reset
 from runner.campaigns.gate import network_support
 from runner.campaigns.gate.candidate import scope
-from runner.campaigns.gate.candidate.draft import NoDataFolder, Unadaptable, Unsupported, candidate_of
 from runner.campaigns.gate.candidate.gaps import known_gaps
-from runner.campaigns.gate.candidate.installation import on_candidate
+from runner.campaigns.gate.candidate.installation import candidate_of, on_candidate
 from runner.campaigns.gate.candidate.shared_trials import joined, scenario_names
 from runner.campaigns.gate.gate_fields import MAX_GATE_TRIALS, GateFields, ResetFields, SeriesFields
-from runner.campaigns.gate.never_rule import checked_predicates, windowed_predicates
 from runner.campaigns.gate.warnings import warnings
 from runner.campaigns.model import Gate, Reset, Rules, Series
+from runner.campaigns.trials import network_reset
+from runner.campaigns.trials.never_rule import checked_predicates, windowed_predicates
 from runner.engine.gate_check import HostNeeds
 from runner.networks.deploy.variables import is_isolated
 from runner.networks.drivers import driver_keys
 from runner.plan.validate.host_requirements import step_requirements
 from runner.records.blind_spots import DEFECTS
+from runner.records.built_in_rules import BY_FILE_FORMAT
 from runner.records.gate_gaps import GapCause
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.corrections import root_causes
@@ -37,8 +37,9 @@ from runner.scenario.document.overrides import read_file
 from runner.scenario.document.parameters import format_scalar
 from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.document.secrets import file_hash
-from runner.scenario.loader import Discovery, load, report_null_values
+from runner.scenario.loader import Discovery, Loaded, load, report_null_values
 from runner.scenario.model import Network, Scenario
+from runner.scenario.portable.traits import NoDataFolder, Traits, Unsupported
 from runner.scenario.problems import Loc, Problem, Report, nearest_or_all, sort_problems, typo_hint_at
 
 LAST = "last"
@@ -54,6 +55,8 @@ class LoadedGate:
     warnings: Sequence[str] = ()
     scenarios: Mapping[str, Scenario] = field(default_factory=dict)
     """The scenario of each series."""
+    left_out_files: frozenset[Path] = frozenset()
+    """The resolved paths of the scenarios that the gate leaves out."""
     missing: Sequence[Problem] = ()
     """Requirements that this machine lacks; the machine that runs the gate may have them."""
     notes: Sequence[str] = ()
@@ -110,6 +113,7 @@ def read_gate(
         problems=(),
         warnings=gate_warnings,
         scenarios=reader.scenarios,
+        left_out_files=frozenset(reader.left_out_files),
         missing=_reset_problems(gate, report),
         notes=notes,
     )
@@ -122,19 +126,41 @@ def _read_fields(document: yaml_parser.Document) -> tuple[GateFields | None, Rep
             text = "a gate file must be a mapping with 'seatrial: 2', 'gate: NAME', 'scenarios: …', 'pass: …'"
             report.add((), text)
         return None, report
+    if "driver" in document.data and "gate" not in document.data:
+        text = "this is a network file, not a gate: pass it to the standard gate with --network"
+        report.add(("driver",), text, key=True)
+        return None, report
+    if _report_adapt(document.data, report):
+        return None, report
     report_null_values(document.data, (), report)
     return validate_model(GateFields, document.data, (), report, what="a gate"), report
+
+
+def _report_adapt(data: Mapping[str, Any], report: Report) -> bool:
+    """Report the first entry with ``adapt``, and return whether there is one."""
+    entries = data["scenarios"] if isinstance(data.get("scenarios"), list) else []
+    for index, entry in enumerate(entries):
+        if isinstance(entry, dict) and "adapt" in entry:
+            text = (
+                "'adapt' has been removed: each scenario file now says what it needs and whom it hits. "
+                "Deleting only the key would weaken the gate. Run 'seatrial init --from standard' in an "
+                "empty folder. If this gate is a copy of the standard gate, repeat your edits in the new "
+                "copy. For a scenario of your own, the new copy's README.md lists the keys that replace "
+                "each value of 'adapt'"
+            )
+            report.add(("scenarios", index, "adapt"), text, key=True)
+            return True
+    return False
 
 
 def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
     is_standard = gate.name == scope.STANDARD
     if reader.base is None:
-        is_copy = is_standard or any(item.sweep == "versions" for item in fields.scenarios)
-        return replace(gate, caveats=tuple(scope.spared_version(reader.scenarios) if is_copy else ()))
+        return gate
     missing = scope.missing_from_copy(reader.names) if is_standard else {}
     return replace(
         gate,
-        candidate=candidate_of(reader.base),
+        candidate=candidate_of(Traits(reader.base)),
         caveats=(*scope.caveats(reader.base), *(text for one in gate.series for text in one.caveats)),
         left_out={**gate.left_out, **missing},
         gaps=tuple(known_gaps(reader.base.network, reader.scenarios, reader.unmet)),
@@ -149,12 +175,13 @@ def _build_gate(
 
     ``network_path``, unless empty, is a file that overrides every scenario's network.
     """
-    limits, rules = fields.limits, fields.rules
+    limits, rules, built_in = fields.limits, fields.rules, BY_FILE_FORMAT[fields.seatrial]
     return Gate(
         name=fields.gate,
         series=tuple(series),
-        rules=Rules(rules.held, rules.never, rules.inconclusive, rules.slower, rules.covers),
-        format=fields.seatrial,
+        rules=Rules(
+            rules.held, rules.never, rules.inconclusive, rules.slower, rules.covers, built_in=built_in
+        ),
         about=fields.about,
         undisturbed=fields.undisturbed,
         brief=fields.brief,
@@ -200,11 +227,13 @@ class _Reader:
     declared: list[str] = field(default_factory=list)
     """The parameters of all scenarios, and those that their network files use."""
     left_out: dict[str, str] = field(default_factory=dict)
+    left_out_files: set[Path] = field(default_factory=set)
     unmet: dict[GapCause, list[str]] = field(default_factory=lambda: defaultdict(list))
     """Those of ``left_out`` that lack only a line in the network file, by cause."""
     base: Scenario | None = None
     """With ``candidate``, the network that the scenarios share."""
     _invalid_networks: set[str] = field(default_factory=set)
+    _bases: dict[str, Loaded] = field(default_factory=dict)
 
     @property
     def names(self) -> list[str]:
@@ -284,9 +313,11 @@ class _Reader:
             variants = self._on_candidate(series, raw, item, loc)
         else:
             variants = self._each_version(series, raw, loc) if item.sweep == "versions" else [series]
-            for key in item.model_fields_set & {"adapt", "trial"}:
-                self._report.add((*loc, key), f"'{key}' needs 'candidate: true' in the gate", key=True)
+            if item.trial:
+                self._report.add((*loc, "trial"), "'trial' needs 'candidate: true' in the gate", key=True)
         loaded = [pair for one in variants if (pair := self._load_series(one, raw, item, loc))]
+        if series.name in self.left_out:
+            self.left_out_files.add(Path(series.file).resolve())
         return [(pair[0], _with_host_needs(*pair)) for pair in loaded] if self._fields.candidate else loaded
 
     def _on_candidate(
@@ -294,7 +325,9 @@ class _Reader:
     ) -> list[Series]:
         """Return the series fitted to the network, unless it is left out or has reported errors."""
         content = network_support.with_overrides(series, raw)
-        loaded = network_support.load_base(series, raw, self._survey)
+        if (key := network_support.base_key(series, raw)) not in self._bases:
+            self._bases[key] = network_support.load_base(series, raw, self._survey)
+        loaded = self._bases[key]
         if not (content and (base := loaded.scenario)):
             problems = network_support.load_series(series, self._survey).problems or loaded.problems
             self._report_scenario_problems(
@@ -302,31 +335,26 @@ class _Reader:
             )
             return []
         self.base = self.base or base
-        if {self._fields.seatrial, base.format} != {2}:
+        if self._fields.seatrial != 2 or content.get("seatrial") != 2:
             self._report.add(loc, "'candidate' needs 'seatrial: 2' in the gate and in its scenarios")
-        elif candidate_of(base).versions != candidate_of(self.base).versions:
+        elif Traits(base).last_versions != Traits(self.base).last_versions:
             self._report.add(loc, "'candidate' needs the same 'versions' in every scenario: pass --network")
+        elif not network_support.is_well_formed(content):
+            if problems := network_support.load_series(series, self._survey).problems:
+                self._report_scenario_problems(problems, _network_file(series, raw), loc)
+            else:
+                self._report.add(loc, f"{item.file} needs a timeline with at least one step")
         else:
             try:
-                return [self._fitted(series, content, base, item)]
-            except Unadaptable as problem:
-                self._report.add(loc, f"{item.file} {problem}")
+                return [on_candidate(series, content, Traits(base))]
             except Unsupported as reason:
                 self.left_out[series.name] = str(reason)
+                if isinstance(reason, NoDataFolder):
+                    self.unmet["no_data"].append(series.name)
                 if not item.optional:
-                    self._report.add(loc, f"{item.file} cannot run: {reason}; add 'optional: true'")
+                    text = f"{item.file} is not supported, because {reason}; add 'optional: true'"
+                    self._report.add(loc, text)
         return []
-
-    def _fitted(
-        self, series: Series, content: Mapping[str, Any], base: Scenario, item: SeriesFields
-    ) -> Series:
-        try:
-            return on_candidate(series, content, base, item.adapt)
-        except NoDataFolder:
-            # Any other reason to leave the scenario out comes first, because a data folder would not help.
-            on_candidate(series, content, base, [name for name in item.adapt if name != "disk"])
-            self.unmet["no_data"].append(series.name)
-            raise
 
     def _unloaded_series(self, item: SeriesFields, raw: Mapping[str, Any], loc: Loc) -> Series:
         network_path = self._network_path(item, raw)
@@ -388,7 +416,9 @@ class _Reader:
                 self.unmet["no_start"].append(name)
             return None
         if loaded.problems and self._fields.candidate:  # the fitted timeline has no lines to point at
-            as_written = network_support.load_series(replace(series, sets={}), self._survey).problems
+            as_written = network_support.load_series(
+                replace(series, sets={}, timelines={}), self._survey
+            ).problems
             placed = {one.message: one for one in as_written}
             loaded = replace(loaded, problems=[placed.get(one.message, one) for one in loaded.problems])
         if loaded.problems and item.set:

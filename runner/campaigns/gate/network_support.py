@@ -16,6 +16,8 @@ from runner.plan.planner import make
 from runner.scenario.document import overrides, yaml_parser
 from runner.scenario.loader import DiscoveredNodes, Discovery, Loaded, load
 from runner.scenario.model import Network, Scenario
+from runner.scenario.portable.fitting import BASE_KEYS, check_keys
+from runner.scenario.problems import Position, Report
 
 _HINT = re.compile(r"(; did you mean | \(available: ).*")
 
@@ -46,7 +48,7 @@ def load_series(series: Series, survey: Discovery | None = None, *, allow_exec: 
     return load(
         Path(series.file),
         params=series.params,
-        sets=[f"{path}={value}" for path, value in series.sets.items()],
+        sets=[f"{path}={value}" for path, value in series.overrides().items()],
         network=series.network or None,
         survey=survey,
         allow_exec=allow_exec,
@@ -59,12 +61,16 @@ def network_of(series: Series, raw: Mapping[str, Any], survey: Discovery | None)
     return scenario.network if scenario else None
 
 
+def base_key(series: Series, raw: Mapping[str, Any]) -> str:
+    """Return a text that is the same for the series whose ``load_base`` gives the same network."""
+    return repr((_base_inputs(series, raw), series.params, series.network, Path(series.file).parent))
+
+
 def load_base(series: Series, raw: Mapping[str, Any], survey: Discovery | None) -> Loaded:
     """Load a series' scenario with only its network and workload."""
-    kept = ("seatrial", "parameters", "network", "workload")
-    sets = [f"{path}={value}" for path, value in series.sets.items() if path.split(".")[0] in kept]
+    data, sets = _base_inputs(series, raw)
     return load(
-        {key: raw[key] for key in kept if key in raw},
+        data,
         sets=[*sets, "timeline=[]"],  # with an override, unused parameters are no error
         params=series.params,
         network=series.network or None,
@@ -73,12 +79,33 @@ def load_base(series: Series, raw: Mapping[str, Any], survey: Discovery | None) 
     )
 
 
+def _base_inputs(series: Series, raw: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+    sets = [f"{path}={value}" for path, value in series.sets.items() if path.split(".")[0] in BASE_KEYS]
+    return {key: raw[key] for key in BASE_KEYS if key in raw}, sets
+
+
 def with_overrides(series: Series, raw: Mapping[str, Any]) -> Mapping[str, Any]:
     """Return a scenario's content with the series' ``sets`` applied; empty if one of them is invalid."""
-    sets = [f"{path}={value}" for path, value in series.sets.items()]
+    sets = [f"{path}={value}" for path, value in series.overrides().items()]
     document, folder = yaml_parser.of_data(deepcopy(raw), series.file), Path(series.file).parent
     overrides.assemble(document, file=series.file, folder=folder, sets=sets, network=series.network or None)
     return {} if document.problems else dict(document.data)
+
+
+def is_well_formed(content: Mapping[str, Any]) -> bool:
+    """Return whether a scenario has steps, and whether they and its portable keys can be rewritten."""
+    steps, report = content.get("timeline"), Report(lambda loc, key: Position(""))
+    check_keys(content, report)
+    has_steps = isinstance(steps, list) and steps and all(map(_is_step, steps))
+    return bool(has_steps) and not report.found
+
+
+def _is_step(step: Any) -> bool:
+    return (
+        isinstance(step, dict)
+        and isinstance(step.get("name", ""), str)
+        and isinstance(step.get("upgrade", {}), dict)
+    )
 
 
 def versions_of(network: Network) -> dict[str, list[str]]:
@@ -95,7 +122,7 @@ def is_valid_without_network(series: Series, *, allow_exec: bool) -> bool:
 
     Without a valid network, the loader skips exactly the checks that depend on one.
     """
-    sets = [f"{path}={value}" for path, value in series.sets.items() if not path.startswith("network")]
+    sets = [f"{path}={value}" for path, value in series.overrides().items() if not path.startswith("network")]
     loaded = load(Path(series.file), sets=[*sets, "network={}"], params=series.params, allow_exec=allow_exec)
     return all(one.file == "--set network" or one.file.startswith("--param") for one in loaded.problems)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from pathlib import Path
 
@@ -35,10 +35,12 @@ def resumed_network(stored: Gate, given: Path | None) -> Path | None:
     return Path(stored.network) if stored.network else None
 
 
-def resumed_params(stored: Gate, given: Mapping[str, str], command: Sequence[str] = ()) -> Mapping[str, str]:
+def resumed_params(
+    stored: Gate, given: Mapping[str, str], again: Callable[..., str] | None = None
+) -> Mapping[str, str]:
     """Return the parameters that a resumed gate began with, which cannot change.
 
-    Secrets must be given again; ``command`` is then advised.
+    Secrets must be given again; the command that ``again`` builds is then advised.
     """
     params, changed = resupplied(stored.params, given)
     if changed:
@@ -46,7 +48,7 @@ def resumed_params(stored: Gate, given: Mapping[str, str], command: Sequence[str
             f"--param {changed[0]}: a gate resumes with the values it began with; start a new gate"
         )
     if labels := placeholders.unknown_in(params):
-        raise SetupError(secrets_request(labels, command))
+        raise SetupError(secrets_request(labels, again))
     return params
 
 
@@ -71,9 +73,7 @@ def choose_baseline(
         if named.lower() == baselines.NONE:
             raise SetupError(f"--baseline {named}: this gate began with a baseline; start a new gate")
         if named.lower() in ("", LAST):
-            # Old gates stored only the outcome of the comparison (``regressed``), not the baseline's figures.
-            has_stored_figures = stored.baseline.regressed is None
-            if has_stored_figures:
+            if stored.baseline.regressed is None:  # its figures are stored
                 return replace(gate, baseline=stored.gate.baseline), stored.baseline
             named = stored.gate.baseline  # read the figures again from the baseline's path
     if not named and not stored:  # only a new gate takes the baseline that its file names

@@ -135,9 +135,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         rule.support.append(f"no violation in {count(len(counted), 'trial')}")
     # A trial ends as "decided" if the option ``brief`` stopped it once its verdict was known.
     if brief_count := sum(result.ended == "decided" for result in counted):
-        rule.notes.append(
-            f"an earlier version of Seatrial ended {count(brief_count, 'trial')} early ('brief')"
-        )
+        rule.notes.append(f"'brief' ended {count(brief_count, 'trial')} early")
     if unchecked_series:
         rule.caveats.append(f"'{name}' is not checked by {short_list(unchecked_series)}")
     return rule
@@ -211,8 +209,8 @@ def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) ->
     rule = Rule(
         SLOWER, notes=[f"baseline {baseline.name}, limit +{limit:.0%}, {TEST} at p < {SIGNIFICANCE_LEVEL}"]
     )
-    if baseline.regressed is not None:  # an old gate stored only the outcome of the comparison
-        text = "as recorded by an earlier version of Seatrial, which kept no copy of the baseline"
+    if baseline.regressed is not None:
+        text = "as the gate recorded it; its folder has no copy of the baseline"
         if baseline.regressed:
             rule.failures.append(text)
         else:
@@ -355,7 +353,7 @@ def _short_hash(items: Sequence[object]) -> str:
 def _without_programs(results: Sequence[Result]) -> list[str]:
     """Name the held trials whose recorded inputs (``identity``) have no node program.
 
-    Older runs recorded no inputs at all (``files`` is None), and are left out.
+    Runs that recorded no inputs at all (``files`` is None) are left out.
     """
     unidentified = [result for result in results if result.held and not result.identity.programs]
     return [str(result.trial) for result in unidentified if result.identity.files is not None]

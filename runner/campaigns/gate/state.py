@@ -1,7 +1,7 @@
 """The state of a stored gate, derived from its definition and its trial folders.
 
 ``definition.json`` holds the gate file's rules and a copy of the baseline's figures. ``gate.json`` is a
-cache; it stands in for the definition and the trial records only in folders of earlier versions.
+cache.
 """
 
 from __future__ import annotations
@@ -17,9 +17,10 @@ from typing import Any
 from runner.campaigns.gate import folder
 from runner.campaigns.gate.decision import Decision, decide
 from runner.campaigns.gate.folder import GateFolderError, StoredGate
-from runner.campaigns.history import History, read_history
 from runner.campaigns.model import Baseline, Gate
 from runner.campaigns.trial_identity import Identity
+from runner.campaigns.trials.history import History, read_history
+from runner.records.migration.gates import definition_file
 from runner.records.run_directory import RunDirectory
 
 DEFINITION = "definition.json"
@@ -64,18 +65,12 @@ def decision_of(gate: Gate, history: History, baseline: Baseline | None) -> Deci
 
 def load(path: Path) -> GateState:
     """Derive the state of the gate in a folder. Raises GateFolderError."""
+    with folder.open_json(definition_file(path)) as data:
+        gate, baseline = folder.gate_of(data), _baseline_of(data["compared_with"])
     cache = None
-    if (path / DEFINITION).exists():
-        with folder.open_json(path / DEFINITION) as data:
-            gate, baseline = folder.gate_of(data), _baseline_of(data["compared_with"])
-        with suppress(GateFolderError):
-            cache = folder.read(path)
-    else:
-        # A folder of an earlier version has only ``gate.json``, without the baseline's figures.
+    with suppress(GateFolderError):
         cache = folder.read(path)
-        gate = cache.gate
-        baseline = Baseline(Path(gate.baseline).name, regressed=cache.slower) if gate.baseline else None
-    history = read_history(path, never=gate.rules.never, listed=cache.results if cache else ())
+    history = read_history(path, never=gate.rules.never)
     return GateState(gate, baseline, history, decision_of(gate, history, baseline), cache)
 
 
@@ -124,4 +119,6 @@ def _baseline_of(data: Mapping[str, Any] | None) -> Baseline | None:
     }
     identities = {series: Identity.from_json(inputs) for series, inputs in data["inputs"].items()}
     params = dict(data.get("parameters", {}))
-    return Baseline(str(data["name"]), recoveries, identities, str(data["problem"]), params=params)
+    return Baseline(
+        str(data["name"]), recoveries, identities, str(data["problem"]), data.get("regressed"), params
+    )

@@ -96,8 +96,8 @@ def _passes(gate: Gate, *, required_trials: int, held: int, violated: int) -> bo
     allowed_failures = gate.rules.allowed_failures(required_trials)
     if violated > allowed_failures:
         return False
-    may_record_damage = gate.format > 1 and held + violated < required_trials
-    if held >= required_trials - allowed_failures and not may_record_damage:
+    must_go_on = gate.rules.built_in.all_trials and held + violated < required_trials
+    if held >= required_trials - allowed_failures and not must_go_on:
         return True
     return None
 

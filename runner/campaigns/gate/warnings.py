@@ -25,14 +25,19 @@ def partly_checked(predicate: str, series: Iterable[Series]) -> list[str]:
     return [f"'{predicate}' is checked only in part of each trial of {short_list(names)}"] if names else []
 
 
+def scope_warnings(gate: Gate) -> Iterator[str]:
+    """Yield what a gate leaves out, never tries, or cannot test."""
+    yield from (f"left out {name}: {reason}" for name, reason in gate.left_out.items())
+    yield from gate.caveats
+    yield from (gap.text for gap in gate.gaps)
+
+
 def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool) -> Iterator[str]:
     """Yield a gate file's warnings.
 
     ``scenarios`` is keyed by series. ``has_network`` is whether the file has a ``network`` key.
     """
-    yield from (f"left out {name}: {reason}" for name, reason in gate.left_out.items())
-    yield from gate.caveats
-    yield from (gap.text for gap in gate.gaps)
+    yield from scope_warnings(gate)
     yield from _unused_waivers(scenarios.values() if gate.candidate else ())
     if has_network and not any(series.network for series in gate.series):
         yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from runner.campaigns.trial_processes import EventCallback
+from runner.campaigns.trials.trial_processes import EventCallback
 from runner.exporters.exporter import Event
 
 

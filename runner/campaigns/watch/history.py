@@ -14,8 +14,8 @@ from datetime import datetime
 from pathlib import Path
 from typing import IO, Any
 
-from runner.campaigns import trial_results
 from runner.campaigns.model import Result
+from runner.campaigns.trials import trial_results
 from runner.records.private_folders import make_output_folder
 
 FILE = "trials.jsonl"

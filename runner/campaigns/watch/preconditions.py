@@ -20,7 +20,7 @@ def watched_network(series: Sequence[Series], scenarios: dict[str, Scenario]) ->
         if not any(e.phase == "before" for e in scenarios[entry.name].expect):
             raise SetupError(
                 f"{entry.name} defines no steady state: add {{before: faults, that: …}} to 'expect'"
-                + (", or write seatrial: 2" if scenarios[entry.name].format == 1 else "")
+                + ("" if scenarios[entry.name].has_standard_recovery else ", or write seatrial: 2")
             )
     networks = sorted({s.shares for s in series})
     if len(networks) > 1:

@@ -14,13 +14,13 @@ from typing import Any
 
 from runner.advised_commands import command
 from runner.campaigns import trial_identity
-from runner.campaigns.history import LOST
 from runner.campaigns.model import GateTrial, Result, Series
 from runner.campaigns.resume import locked
 from runner.campaigns.scheduler import TrialProcesses, request_for, result_of
-from runner.campaigns.trial_pool import TrialPool
-from runner.campaigns.trial_processes import ProcessExit
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trials.history import LOST
+from runner.campaigns.trials.trial_pool import TrialPool
+from runner.campaigns.trials.trial_processes import ProcessExit
+from runner.campaigns.trials.trial_results import read_result
 from runner.campaigns.watch.error_budget import ErrorBudget
 from runner.campaigns.watch.history import History, HistoryEntry, HistoryError
 from runner.campaigns.watch.pacing import HEAL_S, HEALTH_CHECK_INTERVAL_S, Pace, next_trial

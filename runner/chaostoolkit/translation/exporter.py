@@ -21,8 +21,8 @@ from runner.chaostoolkit.translation.step_order import in_order, without
 from runner.redaction.placeholders import PLACEHOLDER, labels_in, variable_of
 from runner.scenario.document.chaostoolkit_settings import variables
 from runner.scenario.model import Scenario, Step
+from runner.scenario.resolved_keys import RESOLVED, STANDARD
 from runner.scenario.timeline.steps import TIMELINE_ONLY
-from runner.scenario.validation import RESOLVED, STANDARD
 
 TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}
 """The tolerance of every expectation: neither violated nor unknown."""
@@ -41,14 +41,14 @@ class ExportResult:
 
 def refusal(scenario: Scenario) -> tuple[Step, str] | None:
     """Return a step that an experiment cannot run as the scenario does, and the reason; None if all can."""
-    waivers = (*scenario.waive, *scenario.network.waive) if scenario.standard else ()
+    waivers = (*scenario.waive, *scenario.network.waive) if scenario.standard or scenario.passive else ()
     waived_targets = {name.partition(".")[0] for waiver in waivers for name in waiver.nodes or ()}
     for step in scenario.timeline:
         if step.kind in TIMELINE_ONLY:
             return step, f"'{step.kind}' has no Chaos Toolkit action: use 'seatrial run'"
         if step.name in waived_targets:
             return step, f"a waiver's 'nodes' cannot name the step '{step.name}' in an experiment: name nodes"
-        if step.fault.toolkit_activity() and scenario.format > 1:
+        if step.fault.toolkit_activity() and scenario.has_standard_recovery:
             return step, (
                 f"Chaos Toolkit does not report when '{step.name}' ends, so the standard checks cannot "
                 "follow the recovery from it: use 'seatrial run', or seatrial: 1 with your own expectations"

@@ -14,9 +14,10 @@ from typing import Any
 
 from faults.activity import Activity
 from faults.fields import CLOCK_UNITS
+from runner import yaml_writer
 from runner.chaostoolkit import seatrial_activities
 from runner.chaostoolkit.step_arguments import escape_dollars
-from runner.chaostoolkit.translation import third_party, yaml_writer
+from runner.chaostoolkit.translation import third_party
 from runner.chaostoolkit.translation.experiment_parser import ExperimentError
 from runner.chaostoolkit.translation.hypothesis import STEADY, Hypothesis
 from runner.chaostoolkit.translation.method import Method
@@ -27,8 +28,8 @@ from runner.scenario.document import yaml_parser
 from runner.scenario.document.chaostoolkit_settings import ControlFields
 from runner.scenario.document.name_resolution import AMOUNTS, RESERVED
 from runner.scenario.document.secret_literals import conceal_document
-from runner.scenario.document.top_level import TOP_KEYS
-from runner.scenario.validation import RESOLVED
+from runner.scenario.document.top_level import TOP_KEYS, is_format_1
+from runner.scenario.resolved_keys import RESOLVED
 
 PLACEHOLDER_NETWORK = {
     "driver": "kubernetes",
@@ -217,7 +218,7 @@ def _import_timeline(state: _Import, reserved_names: set[str]) -> None:
     name_generator = third_party.Names(taken_names)
     # These two builders collect the converted steps and expectations, and record what they leave out.
     method = Method(
-        name_generator, state.activities, state.left_out, arguments, may_follow=state.data["seatrial"] == 2
+        name_generator, state.activities, state.left_out, arguments, may_follow=not is_format_1(state.data)
     )
     hypothesis = Hypothesis(state.activities, state.left_out, arguments)
     _convert_activities(state, probes, hypothesis, method)

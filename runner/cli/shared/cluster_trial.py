@@ -11,9 +11,10 @@ import typer
 
 from runner.advised_commands import command
 from runner.api import loading
+from runner.api.trial import TrialResult
 from runner.campaigns.cluster.trial_job import ENTRYPOINT, discard, stream_events, submit, unpack
 from runner.cli.shared import console, inputs
-from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish
+from runner.cli.shared.trial_results import TrialOptions, finish
 from runner.records import exit_codes
 from runner.records.verdict_file import read_verdict
 from runner.reports.formatting import clean

@@ -9,16 +9,14 @@ from contextlib import contextmanager
 from functools import cache
 from typing import Any
 
-_RARELY_CALLED = frozenset({"__repr__", "__eq__", "__hash__", "__setattr__", "__delattr__"})
-
 
 @contextmanager
 def lazy_dataclass_methods() -> Iterator[None]:
     """Make the dataclasses that are defined in the ``with`` block cheaper to import.
 
     Python 3.11 and 3.12 compile each generated method separately, in ``dataclasses._create_fn``. That takes a
-    sixth of the time of ``seatrial check``. The function is therefore patched, so that rarely used methods
-    such as ``__repr__`` are compiled only on their first call. Later Python versions compile all methods
+    sixth of the time of ``seatrial check``. The function is therefore patched, so that each method is
+    compiled only on its first call, which most never get. Later Python versions compile all methods
     together, and need no patch.
     """
     if sys.version_info >= (3, 13):
@@ -27,14 +25,13 @@ def lazy_dataclass_methods() -> Iterator[None]:
     create = vars(dataclasses)["_create_fn"]
 
     def create_lazily(name: str, *source: Any, **options: Any) -> Callable[..., Any]:
-        """Return a stub that compiles a rarely used method when called. Compile any other method now."""
         compile_once: Callable[[], Callable[..., Any]] = cache(lambda: create(name, *source, **options))
 
-        def method(*arguments: Any) -> Any:
-            return compile_once()(*arguments)
+        def method(*arguments: Any, **keywords: Any) -> Any:
+            return compile_once()(*arguments, **keywords)
 
         method.__name__ = name
-        return method if name in _RARELY_CALLED else compile_once()
+        return method
 
     vars(dataclasses)["_create_fn"] = create_lazily
     try:

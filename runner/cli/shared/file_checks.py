@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import json as jsonlib
+import os
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from runner.api.loading import sweep_problems
+from runner.api.errors import InputError
+from runner.api.loading import plan_problems, print_notes, sweep_problems
 from runner.cli.shared import console, inputs
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
+    from runner.campaigns.gate.gate_file import LoadedGate
     from runner.scenario import Problem
     from runner.scenario.model import Scenario
 
@@ -26,18 +29,26 @@ def check_files(
     *,
     json: bool = False,
 ) -> int:
-    """Print the errors and warnings of scenario and gate files, and return the exit code.
+    """Print the errors and warnings of scenario, gate and network files, and return the exit code.
 
     ``network``, ``param`` and ``sets`` are the values of ``--network``, ``--param`` and ``--set``.
     """
-    gates = [file for file in files if inputs.is_gate(file)]
+    gates = {file: gate for file in files if (gate := inputs.gate_of(file, network))}
     scenario_files = [file for file in files if file not in gates]
     scenarios, problems = inputs.read(scenario_files, network=network, params=param, sets=sets)
     planning_problems, warnings = _check_plans(scenarios, network, param, sets)
     problems += planning_problems
     sizes = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
-    for file in gates:
-        file_problems, file_warnings, size = _check_gate(file, network, param)
+    for file, gate in gates.items():
+        if sets and not scenario_files:
+            raise InputError(f"--set needs a scenario file, and {file} is not one")
+        loaded = _read_gate(gate, param)
+        file_problems, file_warnings, size = _check_gate(loaded)
+        # A folder of scenarios is valid with its gate, even if the network does not support each of them.
+        for problem in [one for one in problems if Path(one.file).resolve() in loaded.left_out_files]:
+            problems.remove(problem)
+            warnings.append({"file": problem.file, "text": problem.message})
+        size = size if gate.file == file else f"the standard gate has {size}"
         problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
         if not file_problems:
@@ -61,7 +72,8 @@ def _check_plans(
     warnings: list[dict[str, str]] = []
     plannable: dict[Path, Scenario] = {}
     for file, scenario in scenarios.items():
-        file_problems, file_warnings = inputs.plan_problems(file, scenario)
+        file_problems, file_warnings = plan_problems(file, scenario)
+        file_warnings = [*file_warnings, *_absent_deployment_files(scenario)]
         problems += file_problems
         warnings += [{"file": str(file), "text": text} for text in file_warnings]
         if not file_problems:
@@ -91,16 +103,19 @@ def _print_results(
             console.out(f"{name}: ok ({size})")
 
 
-def _check_gate(
-    file: Path, network: Path | None, param: Sequence[str]
-) -> tuple[list[Problem], Sequence[str], str]:
-    """Return a gate file's problems (including its scenarios'), warnings and size description."""
-    from runner.campaigns.gate.baselines import check_configured_baseline
+def _read_gate(gate: inputs.GateFiles, param: Sequence[str]) -> LoadedGate:
     from runner.campaigns.gate.gate_file import read_gate
+
+    loaded = read_gate(gate.file, network=gate.network, params=inputs.parse_pairs("--param", param))
+    print_notes(loaded.notes)
+    return loaded
+
+
+def _check_gate(loaded: LoadedGate) -> tuple[list[Problem], Sequence[str], str]:
+    """Return a gate's problems (including its scenarios'), warnings and size description."""
+    from runner.campaigns.gate.baselines import check_configured_baseline
     from runner.reports.formatting import count
 
-    loaded = read_gate(file, network=network, params=inputs.parse_pairs("--param", param))
-    inputs.print_notes(loaded.notes)
     if loaded.gate is None:
         return list(loaded.problems), (), ""
     warnings = [
@@ -109,15 +124,31 @@ def _check_gate(
         *(requirement.message for requirement in loaded.missing),
         *check_configured_baseline(loaded.gate),
     ]
-    plan_problems: list[Problem] = []
+    problems: list[Problem] = []
     for scenario in loaded.scenarios.values():
-        scenario_problems, _ = inputs.plan_problems(Path(scenario.file), scenario)
-        plan_problems += scenario_problems
-    return (
-        plan_problems,
-        warnings,
-        f"{count(len(loaded.gate.series), 'scenario')}, {count(loaded.gate.trials(), 'trial')}",
-    )
+        problems += plan_problems(Path(scenario.file), scenario)[0]
+        warnings += _absent_deployment_files(scenario)
+    size = f"{count(len(loaded.gate.series), 'scenario')}, {count(loaded.gate.trials(), 'trial')}"
+    if loaded.gate.gaps:
+        size += ", but would stop with 'cannot tell'; 'seatrial plan' shows what to add"
+    if not all(scenario.network.surveyed for scenario in loaded.scenarios.values()):
+        size += "; the nodes were not discovered, which 'seatrial plan' does"
+    return list(dict.fromkeys(problems)), list(dict.fromkeys(warnings)), size
+
+
+def _absent_deployment_files(scenario: Scenario) -> list[str]:
+    """Warn of each local file that ``deploy`` names and that is missing. A build may still create it."""
+    if not (deploy := scenario.network.deploy):
+        return []
+    return [
+        f"'deploy.{key}' names {name}, which does not exist"
+        for key in deploy.backend.files
+        if key != "helm"  # a chart may be in a repository
+        for name in getattr(deploy, key) or ()
+        if "$" not in name
+        and "://" not in name
+        and not Path(scenario.folder, os.path.expanduser(name)).exists()
+    ]
 
 
 def _describe_size(scenario: Scenario) -> str:

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from runner.api import loading
 from runner.api.errors import SeatrialError
-from runner.api.loading import plan_problems as plan_problems
-from runner.api.loading import print_notes as print_notes
 from runner.cli.shared import console
 
 
@@ -44,19 +42,23 @@ seconds = exit_on_input_error()(loading.wall_seconds)
 run_folder = exit_on_input_error()(loading.find_run)
 
 
-def is_gate(file: Path) -> bool:
-    """Return whether a file is a gate file; parse it only if its first 64 KiB contain ``gate``."""
-    try:
-        with file.open("rb") as text:
-            if b"gate" not in text.read(1 << 16):
-                return False
-    except OSError:
-        return False
-    from runner.scenario import loader
-    from runner.scenario.document import yaml_parser
+class GateFiles(NamedTuple):
+    """A gate file, and the network file that replaces its network."""
 
-    with file.open("rb") as text:
-        return loader.is_gate(yaml_parser.read(text.read(yaml_parser.MAX_BYTES + 1), str(file)).data)
+    file: Path
+    network: Path | None
+
+
+def gate_of(file: Path, network: Path | None = None) -> GateFiles | None:
+    """Return the gate that a file stands for: itself, or the standard gate on it. None for a scenario."""
+    from runner.scenario.document.file_kinds import is_bare_network, is_gate, top_level_keys
+
+    keys = top_level_keys(file)
+    if is_bare_network(keys) and network is None:
+        from runner.campaigns.gate.candidate.scope import standard_gate
+
+        return GateFiles(standard_gate(), file)
+    return GateFiles(file, network) if is_gate(keys) else None
 
 
 def read_events(folder: Path) -> list[dict[str, Any]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable
 from pathlib import Path
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 import typer
 
@@ -73,14 +73,17 @@ Jobs = Annotated[
         show_default=False,
     ),
 ]
-Files = Annotated[
-    list[Path],
-    typer.Argument(metavar="FILE...", help="Scenario files.", autocompletion=_complete, show_default=False),
-]
-File = Annotated[
-    Path,
-    typer.Argument(metavar="FILE", help="A scenario file.", autocompletion=_complete, show_default=False),
-]
+
+
+def _argument(metavar: str, text: str) -> Any:
+    return typer.Argument(metavar=metavar, help=text, autocompletion=_complete, show_default=False)
+
+
+Files = Annotated[list[Path], _argument("FILE...", "Scenario files.")]
+AnyFiles = Annotated[list[Path], _argument("FILE...", "Scenario, gate or network files.")]
+AnyFile = Annotated[Path, _argument("FILE", "A scenario, gate or network file.")]
+ScenarioOrNetwork = Annotated[Path, _argument("FILE", "A scenario or network file.")]
+File = Annotated[Path, _argument("FILE", "A scenario file.")]
 RunFolder = Annotated[Path, typer.Argument(metavar="RUN", help="A run directory.", show_default=False)]
 Seed = Annotated[
     int | None,

@@ -9,11 +9,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from runner.api.trial import TrialResult
 from runner.campaigns.model import GateTrial
-from runner.campaigns.trial_pool import TrialPool
-from runner.campaigns.trial_processes import EventCallback, Processes, ProcessExit
+from runner.campaigns.trials.trial_pool import TrialPool
+from runner.campaigns.trials.trial_processes import EventCallback, Processes, ProcessExit
 from runner.cli.shared import console
-from runner.cli.shared.trial_results import TrialOptions, TrialResult
+from runner.cli.shared.trial_results import TrialOptions
 from runner.engine.trial_request import TrialRequest
 from runner.records import exit_codes
 

@@ -11,9 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn
 import typer
 
 from runner.api import manifest, output
-from runner.api.trial import TrialResult as TrialResult
-from runner.api.trial import duration_s
-from runner.api.trial import placeholder_verdict as placeholder_verdict
+from runner.api.trial import TrialResult, duration_s, placeholder_verdict
 from runner.cli.shared import console, inputs
 from runner.records import exit_codes
 from runner.reports.formatting import Paint, clean

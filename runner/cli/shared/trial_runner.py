@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from runner.advised_commands import command
-from runner.api.trial import complete_trial
+from runner.api.trial import TrialResult, complete_trial
 from runner.cli.shared import console
-from runner.cli.shared.trial_results import TrialOptions, TrialResult
+from runner.cli.shared.trial_results import TrialOptions
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 

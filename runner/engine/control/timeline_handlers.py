@@ -15,12 +15,12 @@ from runner.engine.end_time import judged_at
 from runner.engine.interfaces import Timeline
 from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.triggers import Triggers
+from runner.evidence.findings.finding import Answer
 from runner.judge.live.live_judge import LiveJudge
 from runner.networks.base import Driver
 from runner.plan import edits
 from runner.plan.model import Plan
 from runner.plan.planner import opens_at, why_open
-from runner.predicates.predicate import Answer
 from runner.records.events.run import AnewEvent, TriggerEvent
 from runner.records.events.writing import emit
 from runner.scenario.checks.windows import wait_deadline, within_and_hold

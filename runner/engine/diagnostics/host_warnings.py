@@ -5,9 +5,9 @@ The check only inspects the system. A run and ``seatrial doctor`` actually exerc
 
 from __future__ import annotations
 
-from faults.agent.conditions.limits.cgroup_hierarchies import CPU, IO, MEMORY
 from faults.agent.conditions.limits.cgroups import missing_controller
 from faults.agent.kernel import seccomp
+from faults.agent.kernel.cgroup_hierarchies import CPU, IO, MEMORY
 from faults.agent.storage import power
 from runner.networks.drivers import driver_keys
 from runner.plan.model import Plan
@@ -19,7 +19,7 @@ _CONTROLLERS = {"starve_cpu": CPU, "starve_memory": MEMORY, "disk_rate": IO}
 def controller_warnings(plan: Plan) -> tuple[str, ...]:
     """Return a warning for each cgroup controller that the plan needs and this machine cannot provide."""
     # ``here`` is true if the driver's nodes run on this machine.
-    if not driver_keys(plan.scenario.network.driver).here:
+    if not driver_keys(plan.scenario.network.driver).is_local:
         return ()
     warnings = []
     for capability, required_by in required_capabilities(plan).items():

@@ -18,9 +18,9 @@ from contextlib import suppress
 
 from faults.agent.clock.supported_architectures import ARCHITECTURES
 from faults.agent.conditions.links.kernel_support import NETEM, NFQUEUE, shaping_support
+from faults.agent.host.local_startup import boot
 from faults.agent.kernel import nft
 from faults.agent.lab_network import Lab
-from faults.agent.local_startup import boot
 
 PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH = 0x4206, 0x4207, 17
 WALL = 0x40000000

@@ -15,8 +15,8 @@ from typing import Any
 
 import runner
 from faults.agent.clock.supported_architectures import ARCHITECTURES
-from faults.agent.conditions.limits.cgroup_hierarchies import CPU, IO, MEMORY
 from faults.agent.conditions.limits.cgroups import Owner, works
+from faults.agent.kernel.cgroup_hierarchies import CPU, IO, MEMORY
 from runner.networks import drivers
 from runner.networks.capability import Capability
 

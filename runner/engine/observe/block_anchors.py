@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from math import inf
 
-from runner.judge.observed.snapshot import Point
+from runner.evidence.finality.blocks.points import Point
 
 MAX_ANCHORS = 6
 MAX_ATTEMPTS = 6

@@ -2,6 +2,11 @@
 
 Each round sends one request per node and fact, so a node never gets a burst of concurrent requests. If reorgs
 are measured, the audit also ends their search, as no later sample can.
+
+It reads the anchors, the highest common heights, three heights spread over the run, and then the final blocks
+that a poll missed. Below a missing block, it reads ever older reported heights until one is served, to rule
+out pruning. For reorgs it also reads the last ``head`` and the unread former ones, and does so again after
+the run's last sample. An audit takes at most 6 s, or three times a longer ``timeout``.
 """
 
 from __future__ import annotations
@@ -17,7 +22,7 @@ from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import at_height
 from runner.engine.observe.served_blocks import ServedBlocks
-from runner.judge.observed.snapshot import EMPTY
+from runner.evidence.finality.blocks.points import EMPTY
 from runner.records.events.observations import NodeAudit
 
 SPREAD = 3

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
+from runner.evidence.observed.visibility import resolution_s
 from runner.judge.excuses.other_faults import EDGE_S
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.visibility import resolution_s
 
 
 class EdgePolls:

@@ -1,4 +1,4 @@
-"""Schedules the measurements that verify faults, phase by phase. Each claim defines its own.
+"""Schedules the measurements that verify faults, phase by phase.
 
 Slow measurements run in the background. Those that do not fit in a phase are journalled as missed.
 """
@@ -11,9 +11,8 @@ from typing import Any
 from faults.model import NetworkModel
 from runner.engine.background_requests import BackgroundRequests
 from runner.engine.clock import RunClock
-from runner.judge.claims.claim import claims
-from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S, Job, Phase, Probe
-from runner.judge.claims.node_traffic import TrafficMeasurement
+from runner.measurements.measurement import BEFORE_END_S, SETTLE_S, Job, Phase, Probe
+from runner.measurements.registry import MEASUREMENTS
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.plan.changes import change_times
@@ -45,15 +44,7 @@ class Measurements:
         """Jobs that run regardless of phase changes."""
         self._baseline_scheduled: set[str] = set()
         self._ending = False
-        # Several claims may name the same measurer class, and then share one instance.
-        measurer_classes = dict.fromkeys(claim.measure for claim in claims().values() if claim.measure)
-        self._kinds = [measurer_class(self) for measurer_class in (*measurer_classes, TrafficMeasurement)]
-        self._baseline_claims = {
-            kind: {name for name, claim in claims().items() if type(kind) is claim.measure}
-            for kind in self._kinds
-            if kind.compares
-        }
-        """Each measurer that ``compares`` with a pre-fault baseline → the names of the claims it verifies."""
+        self._kinds = [kind(self) for kind in MEASUREMENTS]
 
     @property
     def busy(self) -> bool:
@@ -97,7 +88,7 @@ class Measurements:
         Some faults are verified by comparison with a baseline: the same measurement without the fault. Each
         occurrence of such a fault gets one baseline, as soon as the timeline has begun.
         """
-        claims_with_baseline = frozenset().union(*self._baseline_claims.values())
+        claims_with_baseline = {kind.baseline_claim for kind in self._kinds}
         new_occurrences = [
             occurrence
             for occurrence in plan.occurrences
@@ -124,9 +115,9 @@ class Measurements:
             (change_s for change_s in change_times(plan) if change_s > now), default=float("inf")
         )
         available_s = next_change_s - now - BEFORE_END_S
-        for kind, claim_names in self._baseline_claims.items():
+        for kind in self._kinds:
             if matching := [
-                occurrence for occurrence in occurrences if occurrence.fault.claims() & claim_names
+                occurrence for occurrence in occurrences if kind.baseline_claim in occurrence.fault.claims()
             ]:
                 kind.before(plan, matching, available_s)
 

@@ -67,9 +67,8 @@ def run_audit(live: AuditContext, *, only_reorgs: bool = False) -> None:
         if must_stop(timeout_s):
             return None
         within_s = BUDGET * timeout_s
-        # ``eye`` addresses the agent's monitor process.
         reply = pool.submit(
-            link.request, "fetch", eye=True, gets=requests, timeout=timeout_s, within_s=within_s
+            link.request, "fetch", monitor=True, gets=requests, timeout=timeout_s, within_s=within_s
         )
         try:
             while not must_stop(timeout_s):

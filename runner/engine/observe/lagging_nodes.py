@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator, Mapping
 from itertools import islice
 
 from runner.engine.observe.node_chain import NodeChain
-from runner.judge.observed.branches import RIVAL_BLOCKS
+from runner.evidence.finality.blocks.branches import RIVAL_BLOCKS
 
 MAX_QUEUED = 16
 """Heights that wait for one node's query. Beyond that, the oldest is dropped."""

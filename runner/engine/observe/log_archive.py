@@ -9,7 +9,7 @@ from math import inf
 from pathlib import Path
 from typing import Any
 
-from faults.agent.monitor.logs.container_logs import size_of
+from faults.agent.logs.container_logs import size_of
 from runner.records.log_times import EXCERPT_SUFFIX, Growth, write_log_times
 from runner.redaction.log_files import mark_unredacted, redact_logs
 

@@ -8,16 +8,16 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from faults.agent.excerpt import CUT
-from faults.agent.monitor.logs.crash_reports import WORDS
+from faults.agent.logs.crash_reports import WORDS
+from faults.agent.protocol.excerpt import CUT
 from runner.engine.observe.log_archive import LogArchive
-from runner.judge.decision import panics
-from runner.judge.observed.arrivals import ID_PATTERN_PREFIX
+from runner.evidence.decision import panics
+from runner.evidence.observed.arrivals import ID_PATTERN_PREFIX
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, group_of
 from runner.records.events.base import since
 from runner.records.events.observations import FatalLineEvent, LogGapEvent, LogReadEvent, UnreadEvent
-from runner.records.events.writing import Write, emit, relay
+from runner.records.events.writing import Write, emit, emit_raw
 
 DRAIN_STEP_S = 0.5
 """The agents read for this long per request, so that the runner can react to signals in between."""
@@ -97,8 +97,8 @@ class LogFollower:
         if files == self._followed and not restart:
             return
         fields = self._tail_fields(files, node_count=len(logs))
-        # ``eye`` addresses the monitor processes. They reply with the nodes whose log file is missing.
-        absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
+        # The monitors reply with the nodes whose log file is missing.
+        absent = self._driver.link.request("tail", monitor=True, **fields).get("absent", ())
         # A missing file matters only for a node that was already running. Others create it when they start.
         unread = [
             name for name in self._names if name not in files or (self._nodes_were_running and name in absent)
@@ -122,8 +122,10 @@ class LogFollower:
         """Read more of the logs; return whether all lines before ``until`` are read. Raises LinkError."""
         if not (self._followed and self._has_predicate_patterns):
             return True
-        # ``eye`` addresses the agents' monitor processes, which read for at most ``limit_s``.
-        reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
+        # The monitors read for at most ``limit_s``.
+        reply = self._driver.link.request(
+            "logs", monitor=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S
+        )
         read_until = self._time_of(reply["at"])
         return read_until >= until
 
@@ -140,12 +142,12 @@ class LogFollower:
     def fetch_excerpts(self) -> None:
         """Fetch the parts of the logs that the agents have kept, and store them in the archive.
 
-        ``eye`` addresses the request to the agents' monitor processes. Raises LinkError.
+        Raises LinkError.
         """
         if self._archive and self._keeps_excerpts:
             requested_at = self._archive.now()
             reply = self._driver.link.request(
-                "logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S, excerpts=True
+                "logs", monitor=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S, excerpts=True
             )
             for node, entries in reply.get("excerpts", {}).items():
                 if entries and node in self._names:
@@ -174,7 +176,7 @@ class LogFollower:
         self._crash_lookups += 1
         fields: dict[str, Any] = {"node": node, "file": str(log), "from": self._start_sizes.get(node, 0)}
         try:
-            reply = link.request("crash_line", eye=True, within_s=_REPLY_WITHIN_S, **fields)
+            reply = link.request("crash_line", monitor=True, within_s=_REPLY_WITHIN_S, **fields)
         except LinkError:
             self._crash_lookups = MAX_CRASH_LOOKUPS  # a slow agent must not hold up the run again
             return event
@@ -188,7 +190,7 @@ class LogFollower:
                 if link.reachable and time.monotonic() < deadline and (log := self._driver.log_of(node)):
                     start = {"from": self._start_sizes[node]} if node in self._start_sizes else {}
                     fields: dict[str, Any] = {"node": node, "file": str(log), **start}
-                    if text := link.request("crash_line", eye=True, within_s=_REPLY_WITHIN_S, **fields)[
+                    if text := link.request("crash_line", monitor=True, within_s=_REPLY_WITHIN_S, **fields)[
                         "text"
                     ]:
                         emit(self._write, FatalLineEvent, node=node, text=text)
@@ -210,7 +212,7 @@ class LogFollower:
             # The event covers an interval that ends at ``t``, and cannot begin before the run.
             interval_start = max(0.0, self._time_of(event["from"]))
             fields["from"] = round(min(t, interval_start), 6)
-            relay(self._write, "log" if kind == "line" else kind, t=t, **fields)
+            emit_raw(self._write, "log" if kind == "line" else kind, t=t, **fields)
 
     def _on_read_progress(self, event: Mapping[str, Any], t: float, host: str) -> None:
         """Journal a host's report of how far it has read its nodes' logs at the time ``t``.

@@ -1,4 +1,24 @@
-"""One node's chain: its tip, its saved pre-fault blocks, and the next height to query. Pure."""
+"""One node's chain: its tip, its saved pre-fault blocks, and the next height to query. Pure.
+
+A query by ``$height`` reads these blocks, up to the node's own tip for its fact:
+
+- Anchors: the node's last block before a fault, after the fault ends or the node restarts. For
+  ``prefix_intact``, about once a second.
+- If only ``head`` has such a query: also the anchors of ``finalized``, and the first four final blocks. Two
+  equal blocks show that the facts can be compared.
+- For ``reorg_depth`` and ``fork_depth``: each former ``head``. With a query of the user or a preset, up to
+  six requests per sample also read skipped heights and, once, the first head, the five blocks below it and 22
+  older ones.
+- The last final block, if the node has had no other request for a second, so that its loss has a date.
+- A new final block that the node did not serve yet, once more after 5 s. Until then, its absence denies no
+  anchor.
+- The node's ``height``, in the same round, if no other query returns the latest block.
+- One height for every two tips of a lagging node; see ``lagging_nodes``.
+
+"No such block" is an empty slot only if it is repeated and the node serves a block within 64 heights on each
+side. An empty slot conflicts with another node's block. A final block that the node itself reported becomes
+an empty slot only if the fact's unit is ``slot``; otherwise it is missing.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +35,7 @@ from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.reorg_tracer import ReorgTracer
 from runner.engine.observe.served_blocks import LAG_S, ServedBlocks
-from runner.judge.observed.snapshot import EMPTY, Point
+from runner.evidence.finality.blocks.points import EMPTY, Point
 
 FIRST_BLOCKS_S = 5.0
 """The longest wait for the blocks below a node's first tip."""

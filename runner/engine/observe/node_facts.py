@@ -12,11 +12,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-from faults.agent.monitor.queries.model import NOT_SENT
-from faults.agent.monitor.queries.runner_calls import INVALID_CALL, RELAY_LATE
+from faults.agent.queries.model import INVALID_CALL, NOT_SENT
 from runner.engine.observe.empty_slots import Lookup
 from runner.engine.observe.queries import NodeQuery
-from runner.judge.observed.snapshot import Point
+from runner.evidence.finality.blocks.points import Point
 from runner.observers.facts import inputs_of
 from runner.observers.observer import InvalidResponse, Reading
 from runner.observers.peer_lists import ERROR_PREFIX, PREFIX, is_peer_fact
@@ -26,7 +25,6 @@ MAX_MISSED_POLLS = 2
 NO_RESPONSE_YET = "has not responded yet"
 OWN_LIMITS = {
     "too large": "its response is too large for Seatrial; query a smaller endpoint",
-    RELAY_LATE: "the runner or its link to the agent delayed the gRPC call; increase 'timeout'",
     "status 429": "status 429: it rate-limits Seatrial's polling; increase 'every'",
 }
 """Outcomes that are no evidence about the node → the reason in the journal."""
@@ -254,7 +252,7 @@ class QueryState:
             # Height 0 without a hash is no value on a new chain. After a block, it is a fall.
             self._ever_reported.update(facts)
             facts |= {name: 0 for name in reading.blockless if name in self._ever_reported}
-        self._set_status(True, reading.why, facts)
+        self._set_status(True, reading.problem, facts)
 
     def _suppress_clock_jitter(self, new_facts: dict[str, Any]) -> None:
         """Put the previous clock offset into ``new_facts`` if it has changed by less than ``CLOCK_JITTER_S``.

@@ -19,7 +19,7 @@ from runner.engine.observe.height_schedule import HeightSchedule
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.sampler import Sampler
 from runner.engine.observe.udp_edges import UdpEdges
-from runner.judge.observed.visibility import resolution_s
+from runner.evidence.observed.visibility import resolution_s
 from runner.judge.signals.expressions import expressions, leaves
 from runner.networks import command_variables
 from runner.networks.agents.fleet import Fleet
@@ -108,7 +108,7 @@ class Observation:
         self._sent_fact_fields = self._bind_facts()
         driver.link.request(
             "observe",
-            eye=True,  # address the monitor processes
+            monitor=True,
             every=self.sampling_interval_s,
             fetch=list(self._requests().values()),
             sockets=True,
@@ -356,8 +356,7 @@ class Observation:
 def _send(driver: Driver, action: str, by_key: Mapping[str, Any]) -> None:
     """Send an update of some queries to the monitor processes; a late reply is not an error."""
     try:
-        # ``eye`` addresses the monitor processes instead of the agents.
-        driver.link.request(action, eye=True, of=by_key, within_s=HEIGHTS_TIMEOUT_S)
+        driver.link.request(action, monitor=True, of=by_key, within_s=HEIGHTS_TIMEOUT_S)
     except LinkError as error:
         if error.kind != "late":  # a busy monitor process still handles the request later
             raise

@@ -15,8 +15,8 @@ from faults.model import NetworkModel
 from runner.engine.clock import RunClock
 from runner.engine.observe.fault_measurements import Measurements
 from runner.engine.verifiability import unverifiable
-from runner.judge.claims.link_sampling import link_tolerances
-from runner.judge.claims.measurement import SETTLE_S, Probe
+from runner.measurements.link_sampling import link_tolerances
+from runner.measurements.measurement import SETTLE_S, Probe
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.networks.agents.routing import group_into_blocks
@@ -184,14 +184,16 @@ class ReachabilityMonitor:
     def _request_heartbeats(
         self, pairs: list[Pair], probes: list[Probe], tolerances: dict[str, Any] | None
     ) -> None:
-        """Ask the monitor processes (``eye``) to send heartbeats between these pairs, 20 times per second.
+        """Ask the monitor processes to send heartbeats between these pairs, 20 times per second.
 
         ``probes`` are further heartbeats, as (sender, receiver, port). ``tolerances`` has the delay and loss
         that do not count as a cut.
         """
         rows = [list(pair) for pair in pairs]
         ports: dict[str, Any] = {"ports": [list(probe) for probe in probes]} if probes else {}
-        self._link.request("watch", eye=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports)
+        self._link.request(
+            "watch", monitor=True, pairs=rows, hz=20, patience=tolerances, within_s=20, **ports
+        )
 
     def _warn_if_unverifiable(self, plan: Plan) -> None:
         """Journal a warning for each fault whose effect cannot be verified between these hosts.
@@ -229,18 +231,18 @@ class ReachabilityMonitor:
                 cut.append((source, target, port))
         if resend or cut != self._expected_cut:
             with suppress(LinkError):  # the cut then stays unverified
-                self._link.request("silence", eye=True, cut=cut, within_s=2)
+                self._link.request("silence", monitor=True, cut=cut, within_s=2)
                 self._expected_cut = cut
                 self._is_slow = False  # this request also restores the normal heartbeat rate
 
     def set_quiet(self, quiet: bool) -> None:
         """Slow the heartbeats down in a quiet period, if they all pass and scans report reachability."""
         slow = quiet and self.scans_every_sample and all(self.heartbeats.values())
-        # The ``silence`` request to the monitor processes (``eye``) sets both the heartbeat rate and the
+        # The ``silence`` request to the monitor processes sets both the heartbeat rate and the
         # expected cuts, so the cuts are sent again.
         if slow != self._is_slow:
             with suppress(LinkError):  # the next call tries again
-                self._link.request("silence", eye=True, cut=self._expected_cut, slow=slow, within_s=2)
+                self._link.request("silence", monitor=True, cut=self._expected_cut, slow=slow, within_s=2)
                 self._is_slow = slow
 
     def forget(self, occurrences: Collection[str]) -> None:
@@ -287,5 +289,5 @@ class ReachabilityMonitor:
 
     def scan(self) -> None:
         """Probe the reachability of every ordered pair of nodes once."""
-        reply = self._link.request("sweep", eye=True, within_s=30)
+        reply = self._link.request("sweep", monitor=True, within_s=30)
         emit(self._write, SweepEvent, reach=reply["reach"], at=self._clock.from_monotonic(reply["at"]))

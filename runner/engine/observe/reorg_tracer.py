@@ -6,7 +6,7 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from math import inf
 
-from runner.judge.observed.snapshot import EMPTY, Point
+from runner.evidence.finality.blocks.points import EMPTY, Point
 
 BLOCKS_KEPT = 4096
 BACKLOG = 8

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from runner.judge.observed.hashes import canonical
+from runner.evidence.finality.blocks.hashes import canonical
 
 HEIGHTS_KEPT = 1024
 

@@ -33,8 +33,10 @@ class ProbeClient:
         ``do`` names the request, and ``takes_s`` is how long the agents may need for it.
         """
         within_s = takes_s + _REPLY_MARGIN_S
-        # ``eye`` addresses the monitor processes, and ``meanwhile`` is called during the wait.
-        reply = self.live.driver.link.request(do, eye=True, within_s=within_s, meanwhile=self._poll, **fields)
+        # ``meanwhile`` is called during the wait.
+        reply = self.live.driver.link.request(
+            do, monitor=True, within_s=within_s, meanwhile=self._poll, **fields
+        )
         self._poll()
         return reply
 

@@ -94,7 +94,7 @@ class ObserverProbe:
             return replace(exchange, error=failure or str(error))
         facts = facts_at(reading, query.node, reply["at"], self._client.live.driver.link.wall)
         if reading.error:
-            return replace(exchange, facts=facts, error=reading.why)
+            return replace(exchange, facts=facts, error=reading.problem)
         required = ((name, path) for name, path in query.spec.facts.items() if not is_optional(path))
         absent = {name: path for name, path in required if name not in facts}
         if not absent:
@@ -129,14 +129,16 @@ class ObserverProbe:
         """Explain why each fact has no Prometheus series, and suggest the most similar series.
 
         ``selectors`` maps each missing fact to its series selector. ``request`` returned only the selected
-        metrics, so it is sent again to scrape them all. The parser's own explanation (``reading.why``) is
+        metrics, so it is sent again to scrape them all. The parser's own explanation (``reading.problem``) is
         used for the selectors that it quotes.
         """
         # A request's ``keep`` field is its filter of metrics.
         [reply] = self._client.fetch([{key: value for key, value in request.items() if key != "keep"}])
         return {
             name: MissingFact(
-                reading.why if f"'{selector}'" in reading.why else f"no single series matches '{selector}'",
+                reading.problem
+                if f"'{selector}'" in reading.problem
+                else f"no single series matches '{selector}'",
                 nearest_series(selector, reply.get("body", "")),
             )
             for name, selector in selectors.items()
@@ -176,7 +178,7 @@ def _missing_paths(
 ) -> dict[str, MissingFact]:
     """Explain why the response ``body`` lacks each fact in ``paths`` (fact → path), and suggest a fix.
 
-    ``height`` is the queried block height, if any. The parser's explanation, ``reading.why``, is the default.
+    ``height`` is the queried block height, if any. The default explanation is ``reading.problem``.
     """
     document = parse_output(body, list(json_paths(query.spec.facts)))
     if query.spec.rpc:  # a JSON-RPC response wraps the document in ``result``
@@ -184,5 +186,5 @@ def _missing_paths(
     missing = {}
     for name, path in paths.items():
         reason, suggestion = explain_missing(document, name, path, height)
-        missing[name] = MissingFact(reason or reading.why, suggestion)
+        missing[name] = MissingFact(reason or reading.problem, suggestion)
     return missing

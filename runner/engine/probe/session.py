@@ -19,7 +19,7 @@ from runner.engine.probe.observers import ObserverProbe
 from runner.engine.probe.workloads import WorkloadProbe
 from runner.engine.run import RunOptions, plan_of
 from runner.engine.stop_signals import Stop
-from runner.judge.findings.share import grouped
+from runner.evidence.findings.share import grouped
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Missing, NetworkError
 from runner.plan.model import Plan, PlanError

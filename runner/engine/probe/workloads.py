@@ -15,7 +15,7 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
-from faults.agent.excerpt import CUT
+from faults.agent.protocol.excerpt import CUT
 from faults.agent.workload import number_ranges
 from faults.agent.workload.keys import key_text
 from faults.agent.workload.outcomes import (

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from faults.agent.processes.executables import SCRIPTS
+from runner.engine.input_hashes import content_sha256
 from runner.records.running_programs import RunningProgram
 from runner.scenario.files.command_files import CommandFiles
 from runner.scenario.files.referenced_files import is_top_level, members
@@ -28,15 +29,15 @@ def sha256_of(path: str) -> str:
         return hashlib.sha256(" ".join(hashes).encode()).hexdigest() if hashes else ""
     try:
         stat = os.stat(path)
-        return _sha256(path, stat.st_ino, stat.st_size, stat.st_ctime_ns) if os.path.isfile(path) else ""
+        stamp = stat.st_ino, stat.st_size, stat.st_ctime_ns
+        return _cached_sha256(path, *stamp) if os.path.isfile(path) else ""
     except OSError:
         return ""
 
 
 @lru_cache(maxsize=1 << 15)
-def _sha256(path: str, *_stamp: int) -> str:
-    with open(path, "rb") as file:
-        return hashlib.file_digest(file, "sha256").hexdigest()
+def _cached_sha256(path: str, *_stamp: int) -> str:
+    return content_sha256(path)
 
 
 def code_in(folder: str) -> list[str]:

@@ -6,17 +6,19 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import ceil, inf
 
+from runner.evidence.findings.spans import Span, Spans
 from runner.judge.blind_spots import remedies
 from runner.judge.blind_spots.guards import limit_s
 from runner.judge.blind_spots.periods import MOMENTARY, Period, Run, Site, length_s
 from runner.judge.blind_spots.search import EDGE_S, Search
 from runner.judge.excuses.host_stalls import REMEDY
-from runner.judge.findings.spans import Span, Spans
 from runner.judge.judge import gc_disabled, windows_of
 from runner.judge.planting.defects import Event, Events
+from runner.judge.standard.passive_checks import passive_checks
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import ALWAYS, DEFECTS, BlindSpot, CaughtDefect, Defect
 from runner.records.verdict import Verdict
+from runner.scenario.checks.standard_checks import bind
 from runner.scenario.model import Scenario
 
 BUDGET = 200_000
@@ -33,16 +35,19 @@ def with_blind_spots(
     """Add to a held verdict the defects that its scenario would have missed, and those it would have caught.
 
     Any other verdict is returned unchanged. Unless the user ``requested`` it, the analysis is skipped for a
-    large journal, and in format 2, which says itself what it did not check.
+    large journal, and for a scenario with the standard recovery, whose verdict lists what it did not check.
     The limit is a size, not a time, so the same journal always gives the same result.
     """
-    if verdict.verdict != "held" or (scenario.format > 1 and not requested):
+    if verdict.verdict != "held" or (scenario.has_standard_recovery and not requested):
         return verdict
     try:
         with gc_disabled():
             events = _read(journal, inf if requested else BUDGET)
             if events is None:
                 return replace(verdict, blind_spot_analysis="skipped")
+            # A planted defect violates a passive check exactly where it would violate the standard one.
+            standard = scenario.standard | passive_checks(scenario, events[0])
+            scenario = bind(replace(scenario, standard=standard, passive=frozenset()), scenario.derived)
             entries = _blame_stalls(examine(verdict, scenario, events), verdict, scenario, events)
     except Exception:  # A verdict is worth more than its analysis, whatever went wrong in it.
         return replace(verdict, blind_spot_analysis="failed")

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from runner.judge.findings.spans import Spans
+from runner.evidence.findings.spans import Spans
 from runner.judge.planting.defects import Event, Events
 
 _LISTS = frozenset(["points", "confirmed", "denied", "logged", "skipped", "unchained"])

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.findings.spans import Span
+from runner.evidence.findings.spans import Span
 from runner.judge.signals.sample_results import EPSILON
 
 

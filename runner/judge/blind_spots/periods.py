@@ -12,16 +12,14 @@ from typing import Any, NamedTuple
 from faults.bounds import is_point
 from faults.fields import Targets
 from faults.quorum import is_quorum
+from runner.evidence.findings.spans import Span, Spans
+from runner.evidence.observed.block_interval import INTERVALS
+from runner.evidence.observed.node_states import State
 from runner.judge.blind_spots.excerpts import Excerpts
-from runner.judge.findings.spans import Span, Spans
 from runner.judge.judge import index_of, view_of
-from runner.judge.observed.block_interval import INTERVALS
-from runner.judge.observed.node_states import State
 from runner.judge.planting import samples
 from runner.judge.planting.defects import Events
 from runner.judge.signals.expressions import leaves, predicates, random_facts, required_facts
-from runner.judge.state.history import History
-from runner.judge.state.index import JournalIndex
 from runner.judge.windows.window import Window
 from runner.predicates.chain.progress import MIN_STALL_S, Progress
 from runner.records.blind_spots import ALWAYS, Defect
@@ -29,6 +27,8 @@ from runner.records.participants import participants_of, quorum_of
 from runner.scenario.model import Named, Scenario, That
 from runner.scenario.observers.layers import declarations
 from runner.scenario.observers.observe import queries_of
+from runner.state.history import History
+from runner.state.index import JournalIndex
 
 MOMENTARY: frozenset[Defect] = frozenset(["crash", "conflict", "rollback", "lost_write"])
 """The defects whose mildest form is a single event."""

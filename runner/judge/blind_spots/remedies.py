@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from math import floor
 
+from runner.evidence.observed.node_states import State
 from runner.judge.blind_spots.periods import MOMENTARY, Period, Run
-from runner.judge.observed.node_states import State
 from runner.judge.signals.expressions import bare_cause, leaves
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import ALWAYS, Defect

@@ -12,13 +12,13 @@ from collections.abc import Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from math import inf
 
+from runner.evidence.findings.spans import Span, Spans
+from runner.evidence.observed.node_states import Duty, State
+from runner.evidence.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.judge.blind_spots.guards import Guard, joined
 from runner.judge.blind_spots.periods import MOMENTARY, OF_CHAIN, Period, Run, Site, length_s
 from runner.judge.excuses.table import times_of
-from runner.judge.findings.spans import Span, Spans
 from runner.judge.judge import Part, judge
-from runner.judge.observed.node_states import Duty, State
-from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.judge.planting.defects import Events, Planted
 from runner.judge.planting.plant import plant_symptom
 from runner.judge.signals.expressions import (

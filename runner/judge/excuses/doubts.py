@@ -7,14 +7,14 @@ from dataclasses import replace
 from itertools import dropwhile, pairwise
 from math import inf
 
-from runner.judge.decision.soundness import possible_results
+from runner.evidence.decision.soundness import possible_results
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.share import parse_share
+from runner.evidence.findings.spans import ALWAYS, NEVER, Span, Spans
+from runner.evidence.observed.block_interval import INTERVALS
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.judge.excuses.host_stalls import REMEDY
 from runner.judge.excuses.table import Excuse, times_of
-from runner.judge.findings.finding import Answer, Finding
-from runner.judge.findings.share import parse_share
-from runner.judge.findings.spans import ALWAYS, NEVER, Span, Spans
-from runner.judge.observed.block_interval import INTERVALS
-from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.signals.expressions import awaits_witness, conjuncts, is_cumulative, predicates
 from runner.judge.signals.sample_results import EPSILON, SampleResult, runs
 from runner.judge.signals.signal import Seen, Signal

@@ -1,17 +1,20 @@
-"""The failures that a forced stop can explain: those of its own node, and those that follow from them."""
+"""The failures that a forced stop can explain: those of its own node, and those that follow from them.
+
+A lost write is in doubt if the stop hit the node that lacks the write, or the node that acknowledged it.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.observed.process_index import ProcessIndex
+from runner.evidence.observed.stops import Stop
 from runner.judge.excuses.other_faults import EDGE_S
 from runner.judge.excuses.table import Excuse
-from runner.judge.findings.finding import Answer, Finding
-from runner.judge.observed.process_index import ProcessIndex
-from runner.judge.observed.stops import Stop
-from runner.judge.state.index import JournalIndex
 from runner.scenario.checks.waivers import is_named, waivers_of
 from runner.scenario.model import Scenario
+from runner.state.index import JournalIndex
 
 REMEDY = (
     "raise 'stop.timeout' in the node's group, or make the node handle SIGTERM (an entrypoint needs 'exec'); "

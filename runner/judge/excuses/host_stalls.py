@@ -1,4 +1,20 @@
-"""The periods in which a host did not let the nodes run, or Seatrial did not observe them."""
+"""The periods in which a host did not let the nodes run, or Seatrial did not observe them.
+
+The agent records a freeze of 0.25 s or more. It also records each second of which the nodes lost half to
+run-queue delay, cgroup throttling or CPU steal, or 90% to I/O or memory pressure. A period without samples
+counts as a freeze. The faults ``starve`` and ``pause``, a container's own CPU limit, and the nodes' own CPU
+use are not stalls. A restarted node's own run-queue delay counts for 30 s from the start of its process; it
+postpones deadlines, but is never severe.
+
+The *aftermath* of a severe stall lasts 1.5 s plus twice the lost time, and at most 8 s.
+
+- A missed total (``gain``, a percentage, a required log line) is unknown if the undisturbed part of the
+  window is too small to show it.
+- ``stalled``, or ``not`` of ``progress``, ``serves`` or ``up``, is unknown without 3 s (or three block
+  intervals) free of doubt.
+- A run with stalls and a failing expectation continues for up to 30 s. ``--brief`` and ``--fail-early`` end a
+  run only for a failure that no stall can explain.
+"""
 
 from __future__ import annotations
 
@@ -8,9 +24,9 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.visibility import exceeds_resolution
-from runner.judge.state.index import JournalIndex
+from runner.evidence.findings.spans import Spans
+from runner.evidence.observed.visibility import exceeds_resolution
+from runner.state.index import JournalIndex
 
 REMEDY = "repeat the run on a host with more free resources, or run fewer trials at once"
 SEVERE = 0.8

@@ -1,4 +1,21 @@
-"""How other faults bear on a recovery window. Times are seconds on the run's clock."""
+"""How other faults bear on a recovery window. Times are seconds on the run's clock.
+
+These rules apply to every ``after`` expectation, and to the standard recovery.
+
+A fault that begins inside the window, or that ``despite`` names, excuses a relapse that begins while the
+fault is active or in its aftermath. The aftermath is 10 s, the hold or two stall times, whichever is longest.
+The excuse lapses if the relapse outlasts the aftermath and is not seen to end. Until ``within`` after that
+fault's end, any other relapse makes the result unknown. So does a relapse within 10 s after an earlier fault
+flaps or restarts a node. Crashes, conflicts, forbidden log lines and rollbacks are never excused.
+
+If a later fault kills, pauses or removes a target that has not recovered, or is failing again, the recovery
+counts only from when that node is seen to comply. If that is after the deadline, the result is unknown. A
+node that is stopped for good need not recover, unless no target is left to do so.
+
+If the node is above a limit on its resources, a kill always makes the result unknown, because the new process
+hides the leak. So does a pause, unless the node is back below the limit by the deadline. Start the later
+fault after the deadline.
+"""
 
 from __future__ import annotations
 
@@ -6,11 +23,11 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from math import inf
 
+from runner.evidence.findings.spans import Spans
+from runner.evidence.observed.node_states import NodeStates, State
+from runner.evidence.observed.visibility import STARTUP_GRACE_S
 from runner.judge.excuses.table import Excuse
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.node_states import NodeStates, State
-from runner.judge.observed.visibility import STARTUP_GRACE_S
-from runner.judge.state.occurrences import Occurrence
+from runner.state.occurrences import Occurrence
 
 EDGE_S = 0.3
 """Margin at window edges. A sample's data can be this old, and sampling takes time."""

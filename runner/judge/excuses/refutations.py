@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import takewhile
 
+from runner.evidence.findings.finding import Answer, Finding
 from runner.judge.excuses import doubts, forced_stops
 from runner.judge.excuses.table import Excuse
-from runner.judge.findings.finding import Answer, Finding
 from runner.judge.signals.sample_results import SampleResult
 from runner.judge.windows.evaluator import Refutation
 from runner.judge.windows.window import Track, Window

@@ -6,17 +6,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from math import inf
 
-from runner.judge.claims.fault_verification import Proof
 from runner.judge.excuses import forced_stops, host_stalls
 from runner.judge.excuses.host_stalls import HostStalls
 from runner.judge.excuses.table import Effect, Excuse
 from runner.judge.signals.sample_results import EPSILON
-from runner.judge.state import failed_commands
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.node_timeline import BEFORE_S
 from runner.judge.verdict.outcome import UNVERIFIED
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.window_bounds import overlaps
+from runner.state import failed_commands
+from runner.state.index import JournalIndex
+from runner.state.node_timeline import BEFORE_S
+from runner.verification.fault_verification import Proof
 
 
 class RunExcuses:

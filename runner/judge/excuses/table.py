@@ -1,7 +1,7 @@
 """The table of excuses for failures. Times are seconds on the run's clock.
 
 The states of nodes are excuses too. They apply before a condition is evaluated, because they select the nodes
-that it examines: see ``runner.judge.observed.node_states``.
+that it examines: see ``runner.evidence.observed.node_states``.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal
 
-from runner.judge.findings.spans import Spans
+from runner.evidence.findings.spans import Spans
 
 Effect = Literal["exempt", "doubt", "delay"]
 """``exempt``: nothing is owed. ``doubt``: a failure is unknown. ``delay``: so is a deadline's miss."""

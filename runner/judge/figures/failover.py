@@ -1,6 +1,15 @@
 """Failover time: how long the network takes to meet a ``during`` expectation that has ``within``.
 
 It is a recovery that counts from the fault's onset. It decides nothing.
+
+Its hold lasts to the window's end. Until the first pass inside the window, samples are judged as in
+``after``, but with the exemptions of ``during``. From then on the window's own results count, except for
+tolerated failures.
+
+For ``progress``, any later halt beyond the stall time extends the failover, unless such halts keep recurring,
+as the turns of a stopped proposer do. The wait for a poll, or for a block that takes no longer than before
+the faults, only raises the upper bound. The true time lies after the last poll that showed a failure or a
+silence, and a gap moves that bound back.
 """
 
 from __future__ import annotations
@@ -9,12 +18,11 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from math import inf
 
-from runner.judge.claims.fault_verification import Proof
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.spans import Spans
 from runner.judge.excuses.doubts import expects_idleness
 from runner.judge.figures.failover_halts import last_disturbance, last_halt_end
 from runner.judge.figures.recovery import Timing, timing
-from runner.judge.findings.finding import Answer
-from runner.judge.findings.spans import Spans
 from runner.judge.signals.expressions import (
     bare_cause,
     conjuncts,
@@ -29,6 +37,7 @@ from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.window import Window
 from runner.records.cause import Cause
 from runner.scenario.model import All, Expectation, That
+from runner.verification.fault_verification import Proof
 
 
 class Grace(Window):

@@ -6,11 +6,11 @@ from itertools import pairwise
 from math import inf
 from statistics import median
 
-from runner.judge.decision.time_alignment import next_poll_timed_from
-from runner.judge.findings.finding import Answer
-from runner.judge.findings.spans import Span, Spans
-from runner.judge.observed.node_states import Duty
-from runner.judge.observed.time_series import Series
+from runner.evidence.decision.time_alignment import next_poll_timed_from
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.spans import Span, Spans
+from runner.evidence.observed.node_states import Duty
+from runner.evidence.observed.time_series import Series
 from runner.judge.signals.expressions import predicates, progress_fact
 from runner.judge.signals.sample_results import EPSILON, runs
 from runner.judge.windows.window import Track, Window

@@ -6,12 +6,12 @@ from collections import defaultdict
 from collections.abc import Mapping
 from statistics import median
 
-from runner.judge.observed.graph_algorithms import neighbours
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.observed.visibility import RESOLUTION_S
-from runner.judge.state.history import History
+from runner.evidence.observed.graph_algorithms import neighbours
+from runner.evidence.observed.snapshot import Snapshot
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.observers.peer_lists import list_fact
 from runner.records.peer_comparison import LossDetection, PeerComparison, StaleOutcome, StalePeer
+from runner.state.history import History
 
 MAX_LISTED = 100
 

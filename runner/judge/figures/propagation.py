@@ -7,13 +7,13 @@ from math import ceil, inf
 from statistics import median_high
 from typing import NamedTuple
 
-from runner.judge.observed.arrivals import Message
+from runner.evidence.observed.arrivals import Message
 from runner.judge.signals.expressions import expressions, predicates
-from runner.judge.state.history import History
-from runner.judge.state.index import JournalIndex
 from runner.predicates.logs.propagates import Propagates
 from runner.records.propagation import PhasePropagation, Propagation
 from runner.scenario.model import Scenario
+from runner.state.history import History
+from runner.state.index import JournalIndex
 
 CURVE_POINTS = 50
 MIN_RESOLUTION_S = 0.001

@@ -11,23 +11,24 @@ from dataclasses import replace
 from math import inf
 from typing import Any, NamedTuple
 
-from runner.judge.claims.fault_verification import Proof
-from runner.judge.findings.spans import Spans
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.spans import Spans
 from runner.judge.signals.expressions import progress_fact
 from runner.judge.signals.node_results import NodeResults
 from runner.judge.signals.sample_results import EPSILON, Resolution, SampleResult
 from runner.judge.signals.signal import Seen, Signal
-from runner.judge.state.index import JournalIndex
 from runner.judge.windows.evaluator import Evaluation
+from runner.judge.windows.frame import Frame
 from runner.judge.windows.leaks import is_lasting
-from runner.judge.windows.window import Frame, Track, Window
+from runner.judge.windows.window import Track, Window
 from runner.judge.windows.window_rules import Recovery
 from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.chain.progress import Progress
 from runner.predicates.connections.graph import DegreeRecovers
-from runner.predicates.predicate import Answer, Finding
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
 from runner.scenario.model import Expectation, Named
+from runner.state.index import JournalIndex
+from runner.verification.fault_verification import Proof
 
 STAGES = {
     "peers_s": DegreeRecovers(),

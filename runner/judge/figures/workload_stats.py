@@ -9,9 +9,9 @@ from dataclasses import replace
 from itertools import islice
 from math import ceil, inf
 
-from runner.judge.findings.spans import Spans
-from runner.judge.state.index import JournalIndex
+from runner.evidence.findings.spans import Spans
 from runner.records.verdict import Anomaly, ClientOutage, Latency, WorkloadVerdict
+from runner.state.index import JournalIndex
 from runner.workload.history import ACKNOWLEDGED, SLOT_S, UNKNOWN, Stream, Tally, WorkloadHistory, tally
 from runner.workload.losses import affected_writes, count, duplicates, failed_lookups, may_be_more, missing
 from runner.workload.read_back import MissingWrites
@@ -52,14 +52,14 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         acknowledged=total.acknowledged,
         refused=total.refused,
         unknown=total.unknown + total.missed,
-        whys=dict(sorted(failures.items(), key=lambda item: (-item[1], item[0]))),
+        failure_reasons=dict(sorted(failures.items(), key=lambda item: (-item[1], item[0]))),
         outage=outage,
         node_outage=node_outage,
         latency={phase: _latency(requests) for phase, requests in phases.items() if requests.acknowledged},
         lost=count(losses.lost) if is_lost_count_known else None,
         lost_is_minimum=bool(losses.lost) and may_be_more(losses),
-        doubled=count(duplicated) if is_duplicate_count_known else None,
-        astray=tuple(
+        duplicated=count(duplicated) if is_duplicate_count_known else None,
+        anomalies=tuple(
             Anomaly(item.key, item.node if item.is_acknowledged else "", item.at - index.start, item.readers)
             for item in example_writes
         ),

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from runner.judge.judge import judge
-from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.checks.predicates import relative_bounds
 from runner.scenario.model import Scenario
+from runner.state.occurrences import Event
 
 
 def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:

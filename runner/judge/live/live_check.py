@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from runner.judge.claims.fault_verification import prove
 from runner.judge.judge import index_of, judge
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import Event
 from runner.judge.verdict.outcome import UNVERIFIED, unproved_reason
 from runner.judge.windows.window_bounds import as_checked, frames_of
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.checks.windows import HOLD_S
 from runner.scenario.model import Scenario
+from runner.state.index import JournalIndex
+from runner.state.occurrences import Event
+from runner.verification.fault_verification import prove
 
 SETTLE_S = 1.0
 """The time after a window's close by which its last observations have arrived."""

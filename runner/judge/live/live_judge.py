@@ -11,8 +11,8 @@ from math import inf
 from typing import Any
 
 from faults.node_pool import Adjacency, ChoiceError
-from runner.judge.claims.storage import last_crash_restart
-from runner.judge.findings.share import names
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.share import names
 from runner.judge.live import run_end
 from runner.judge.live.live_recovery import NOTHING_SEEN
 from runner.judge.live.recoveries import Recoveries
@@ -24,13 +24,13 @@ from runner.judge.signals.expressions import (
 )
 from runner.judge.standard.obstacles import incomparable_facts, waiver_advice
 from runner.judge.standard.switched_off import switched_off
-from runner.judge.state.occurrences import Event
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.connections.graph import adjacency
 from runner.predicates.connections.reported import missing_lists
 from runner.predicates.facts.node_bounds import comparable
-from runner.predicates.predicate import Answer, Finding
 from runner.scenario.model import Expectation, Scenario, That
+from runner.state.occurrences import Event
+from runner.verification.storage import last_crash_restart
 
 
 class LiveJudge:

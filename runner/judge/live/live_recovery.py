@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from math import inf
 
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.spans import Spans
 from runner.judge.excuses.other_faults import OtherFaults
-from runner.judge.findings.spans import Spans
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.leaks import LeakSignal
 from runner.judge.windows.window_rules import Recovery
-from runner.predicates.predicate import Answer, Finding
 from runner.scenario.checks.windows import WindowTimes
 from runner.scenario.model import Expectation
 

@@ -6,18 +6,18 @@ from dataclasses import dataclass, replace
 from math import inf
 
 from faults.fields import Duration
+from runner.evidence.findings.finding import Answer
+from runner.evidence.observed.snapshot import Snapshot
+from runner.evidence.observed.visibility import resolution_s
 from runner.judge.excuses.other_faults import EDGE_S, OtherFaults, other_faults
 from runner.judge.live.live_recovery import LiveRecovery
 from runner.judge.live.run_so_far import LATER_S, RunSoFar
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.observed.visibility import resolution_s
 from runner.judge.standard.derivation import last_rise
 from runner.judge.standard.standard_frames import FaultGroup, fault_groups, in_effect_at, owed_recovery
-from runner.judge.state.node_life import BACK_OFF_S
-from runner.predicates.predicate import Answer
 from runner.scenario.checks.standard_checks import RECOVERY, RECOVERY_HOLD_S
 from runner.scenario.checks.waivers import conditions
 from runner.scenario.model import Expectation
+from runner.state.node_life import BACK_OFF_S
 
 
 @dataclass(frozen=True)

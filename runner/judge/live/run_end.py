@@ -1,17 +1,22 @@
-"""The observations for which a run continues beyond its plan."""
+"""The observations for which a run continues beyond its plan.
+
+A run continues until ``always`` and ``during`` have checked each restarted node, ``always`` has seen progress
+since the last fault, and no block is overdue. If it ends earlier, a safety check is unknown, and any other
+has a caveat.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from math import inf
 
-from runner.judge.decision.view import View
-from runner.judge.findings.finding import Answer
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Answer
+from runner.evidence.observed.snapshot import Snapshot
+from runner.evidence.observed.visibility import exceeds_resolution
 from runner.judge.judge import view_of
 from runner.judge.live.recoveries import Recoveries
 from runner.judge.live.run_so_far import RunSoFar
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.signals.expressions import (
     conjuncts,
     evaluate,

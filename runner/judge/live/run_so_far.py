@@ -6,23 +6,23 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from math import inf
 
-from runner.judge.decision.view import View
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Finding
+from runner.evidence.observed.snapshot import Snapshot
+from runner.evidence.observed.stops import Stop
 from runner.judge.judge import view_of
 from runner.judge.live.live_recovery import NOTHING_SEEN
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.observed.stops import Stop
 from runner.judge.signals.expressions import (
     evaluate,
     random_facts,
 )
-from runner.judge.state.history import History
-from runner.judge.state.occurrences import Occurrence
-from runner.predicates.predicate import Finding
 from runner.records.checks import STANDARD
 from runner.scenario.checks.waivers import conditions, for_steps
 from runner.scenario.checks.windows import WindowTimes, window_times
 from runner.scenario.model import Expectation, Scenario, That
 from runner.scenario.observers.layers import declarations
+from runner.state.history import History
+from runner.state.occurrences import Occurrence
 
 LATER_S = 1.0
 """The judge opens a window later if nodes are slow to start."""

@@ -5,15 +5,15 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Literal
 
+from runner.evidence.findings.finding import Answer
 from runner.judge.excuses.other_faults import EDGE_S
 from runner.judge.live.live_recovery import NOTHING_SEEN, LiveRecovery
 from runner.judge.live.recoveries import Recoveries
 from runner.judge.live.run_so_far import RunSoFar
 from runner.judge.live.steady_state import SteadyState
-from runner.judge.state.occurrences import Occurrence
-from runner.predicates.predicate import Answer
 from runner.scenario.checks.waivers import for_steps
 from runner.scenario.model import All, Expectation
+from runner.state.occurrences import Occurrence
 
 
 @dataclass(frozen=True)
@@ -26,7 +26,6 @@ class ExpectationStatus:
     state: Literal["waits", "open", "held", "closed"]
     answer: Answer
     reason: str
-    held_for_s: float = 0.0
     left_s: float | None = None
     """Seconds until the window closes."""
 
@@ -36,7 +35,7 @@ def statuses(
 ) -> list[ExpectationStatus]:
     """Return the state of each of the windows of an expectation."""
     if expectation.phase == "before":
-        return [_before_status(run, steady, expectation, now)]
+        return [_before_status(run, steady, expectation)]
     if expectation.phase == "always":
         return [_always_status(run, expectation)]
     if expectation.phase == "during":
@@ -51,9 +50,7 @@ def statuses(
     ]
 
 
-def _before_status(
-    run: RunSoFar, steady: SteadyState, expectation: Expectation, now: float
-) -> ExpectationStatus:
+def _before_status(run: RunSoFar, steady: SteadyState, expectation: Expectation) -> ExpectationStatus:
     """Return the status of a ``before`` expectation: open until the timeline begins, and then held."""
     streak = steady.streaks[expectation.name]
     has_timeline_begun = run.history.zero is not None
@@ -64,7 +61,6 @@ def _before_status(
         state="held" if has_timeline_begun else "open",
         answer=streak.last.answer,
         reason=streak.last.reason,
-        held_for_s=0.0 if streak.since is None else now - streak.since,
     )
 
 
@@ -120,8 +116,7 @@ def _after_status(occurrence: str, recovery: LiveRecovery, now: float) -> Expect
     state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
     if recovery.has_recovered:
         state = "held"
-    met_since, finding = recovery.state.start, recovery.last
-    held_s = 0.0 if met_since is None else now - met_since
+    finding = recovery.last
     remaining_s = max(0.0, recovery.closes - now)
     return ExpectationStatus(
         recovery.expectation.name,
@@ -130,6 +125,5 @@ def _after_status(occurrence: str, recovery: LiveRecovery, now: float) -> Expect
         state,
         finding.answer,
         finding.reason,
-        held_for_s=held_s,
         left_s=remaining_s,
     )

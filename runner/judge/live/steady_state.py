@@ -8,14 +8,15 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from math import inf
 
-from runner.judge.decision.observations import no_response
-from runner.judge.decision.standstill import Standstill, standstill
-from runner.judge.findings.logic import applicable, conjunction
-from runner.judge.findings.share import grouped
+from runner.evidence.decision.observations import no_response
+from runner.evidence.decision.standstill import Standstill, standstill
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.logic import applicable, conjunction
+from runner.evidence.findings.share import grouped
+from runner.evidence.observed.snapshot import Snapshot
 from runner.judge.judge import view_of
 from runner.judge.live.live_recovery import NOTHING_SEEN, SLACK_S
 from runner.judge.live.run_so_far import RunSoFar
-from runner.judge.observed.snapshot import Snapshot
 from runner.judge.signals.expressions import (
     facts_needing_interval,
 )
@@ -23,7 +24,6 @@ from runner.judge.standard.derivation import Derivation, last_rise
 from runner.judge.standard.obstacles import check_name, waive_line
 from runner.judge.standard.roles import Roles
 from runner.judge.verdict.remedies import fitted
-from runner.predicates.predicate import Answer, Finding
 from runner.predicates.service.workload_coverage import CHECK_CHAIN
 from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.standard_checks import STEADY, bind

@@ -10,8 +10,8 @@ from faults.fault import NodeInfo
 from runner.judge.planting import samples
 from runner.judge.planting.defects import NO_EFFECT, UNOBSERVED, Event, Events, NotPlanted, Planted
 from runner.judge.planting.samples import Entry, RecordedNode
-from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.peer_lists import ID_FACT, PREFIX
+from runner.state.peer_directory import PeerDirectory
 
 
 def lose(events: Events, node: str, at: float) -> Planted | NotPlanted:

@@ -11,23 +11,23 @@ from typing import Any, TypeGuard, cast
 from faults.bounds import absolute
 from faults.fields import Relative, Targets, has_selector
 from faults.starve import NO_SPACE
-from runner.judge.decision import after_fault, layer_split, soundness
-from runner.judge.decision.observations import source_of
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed
-from runner.judge.findings.logic import applicable, conjunction, negation
-from runner.judge.findings.share import grouped, parse_share
-from runner.judge.observed.builtin_facts import RESOURCE_FACTS
-from runner.judge.observed.node_states import State
-from runner.judge.observed.reorgs import Depth
-from runner.judge.observed.visibility import STARTUP_GRACE_S, resolution_s
-from runner.predicates import custom
+from runner.evidence.decision import after_fault, layer_split, soundness
+from runner.evidence.decision.observations import source_of
+from runner.evidence.decision.view import View
+from runner.evidence.finality.blocks.depth import Depth
+from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.logic import applicable, conjunction, negation
+from runner.evidence.findings.share import grouped, parse_share
+from runner.evidence.observed.builtin_facts import RESOURCE_FACTS
+from runner.evidence.observed.node_states import State
+from runner.evidence.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.predicates.connections.reported import graph_needs
 from runner.predicates.facts.bounds import examine_bound, needs_of
 from runner.predicates.facts.node_bounds import DEPTHS, examine_fact, examine_value, varies
 from runner.predicates.facts.where import over_selections
 from runner.predicates.node_predicate import NodePredicate
-from runner.predicates.predicate import Answer, Finding, Predicate
+from runner.predicates.predicate import Predicate
 from runner.records.cause import BOUND, Cause
 from runner.records.progress_limit import ProgressLimit
 from runner.scenario.checks.predicates import bounds_in
@@ -86,11 +86,7 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
         needs = needs_of(leaf.bound, leaf.graph)
         merged_evidence, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
         return soundness.decide(merged_evidence, view, needs)
-    if custom.uses_judge(type(check := leaf.predicate)):
-        from runner.legacy import earlier_predicates
-
-        return earlier_predicates.decide(check, view)
-    if _is_per_layer(check):
+    if _is_per_layer(check := leaf.predicate):
         merged_evidence, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
         return soundness.decide(merged_evidence, view, needs)
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
@@ -458,10 +454,10 @@ def has_where(that: That) -> bool:
 def is_clean(that: That, view: View) -> bool:
     """Return True if a cheap check shows that an expression is not violated at the view's instant.
 
-    False only means that the full evaluation is needed. That is always so for a bound, for a compound
-    expression, and for a legacy predicate that implements ``judge``.
+    False only means that the full evaluation is needed. That is always so for a bound, and for a compound
+    expression.
     """
-    if not isinstance(that, Named) or custom.uses_judge(type(that.predicate)):
+    if not isinstance(that, Named):
         return False
     check = that.predicate
     # One check is enough unless the network has layers of clients, such as consensus and execution, and the

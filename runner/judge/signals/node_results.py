@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from runner.predicates.predicate import Answer
+from runner.evidence.findings.finding import Answer
 
 
 @dataclass(slots=True)

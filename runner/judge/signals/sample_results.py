@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator, Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from runner.judge.findings import advice
-from runner.judge.findings.evidence import Coverage
-from runner.judge.observed.visibility import Span
-from runner.predicates.predicate import Answer, Finding
+from runner.evidence.findings import advice
+from runner.evidence.findings.evidence import Coverage
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.spans import Span
 from runner.records.cause import Cause
 
 EPSILON = 1e-6

@@ -8,9 +8,9 @@ from enum import Enum
 from math import inf
 from typing import Self
 
-from runner.judge.findings.finding import Answer, Finding
-from runner.judge.findings.spans import NEVER, Span, Spans
-from runner.judge.observed.visibility import exceeds_resolution
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.spans import NEVER, Span, Spans
+from runner.evidence.observed.visibility import exceeds_resolution
 from runner.judge.signals.sample_results import EPSILON, SampleResult
 
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from runner.judge.decision.view import View
-from runner.judge.findings.finding import Answer
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Answer
 from runner.judge.signals.expressions import evaluate, leaves
 from runner.scenario.model import Is, That
 

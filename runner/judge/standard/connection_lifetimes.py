@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from runner.judge.observed.graph_algorithms import components
+from runner.evidence.observed.graph_algorithms import components
 
 LASTING_S = 3.0
 

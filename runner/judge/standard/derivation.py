@@ -1,4 +1,19 @@
-"""Derives from a healthy network, before its faults, what the standard checks can expect of it."""
+"""Derives from a healthy network, before its faults, what the standard checks can expect of it.
+
+These observations in the steady state change the checks:
+
+- No node of a group reports a declared fact for 10 s (``height`` and ``finalized``: 60 s). The group is
+  exempt from ``agree`` and ``progress`` on that fact.
+- ``head`` or ``state`` has no height, and differs between the nodes for 10 s. The fact is not compared.
+- No lasting connection is observed for 10 s, as when each request opens its own. ``connected`` is not
+  checked, unless a preset has a ``protocol`` and the peer graph is observable.
+- The chain does not grow for 60 s, or for ``recovery`` if that is set. The chain is *idle*, so ``progress``
+  is not checked, and no node may stay even one block behind. A chain must grow if a workload has ``find`` or
+  ``register``.
+- A growing chain pauses for over 3 s, and four times as long as before. ``progress`` allows pauses that are
+  1.5 times as long.
+- A node rejects every request of a workload. The node counts as read-only, and the verdict names it.
+"""
 
 from __future__ import annotations
 
@@ -6,10 +21,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from math import inf
 
-from runner.judge.decision import layer_split
-from runner.judge.decision.view import View
-from runner.judge.findings.finding import Answer
-from runner.judge.observed.block_interval import INTERVALS, SPREADS
+from runner.evidence.decision import layer_split
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Answer
+from runner.evidence.observed.block_interval import INTERVALS, SPREADS
 from runner.judge.signals.expressions import evaluate, predicates
 from runner.judge.standard.connection_lifetimes import ConnectionLifetimes
 from runner.predicates.chain.progress import IntervalPredicate

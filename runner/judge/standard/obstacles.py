@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Iterator
 
-from runner.judge.decision.view import View
-from runner.judge.findings.advice import LOOKUP
-from runner.judge.observed.block_ledger import Ledger
+from runner.evidence.decision.view import View
+from runner.evidence.finality.blocks.block_ledger import Ledger
+from runner.evidence.findings.advice import LOOKUP
 from runner.judge.signals.expressions import predicates
 from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Scenario

@@ -1,4 +1,28 @@
-"""What a run's standard checks passed without showing it. A held verdict says so, instead of claiming it."""
+"""What a run's standard checks passed without showing it. A held verdict says so, instead of claiming it.
+
+``verdict.json`` gives each entry of ``not_checked`` one of these causes:
+
+- ``unobserved``: The check lacks its fact, workload or quorum. Add that to the network file.
+- ``idle``: The chain stood still, and no preset says that it may. Add a workload, or waive ``progress``.
+- ``permanent_fault``: A fault lasts to the end, so at most a healthy quorum had to recover. Give the step a
+  ``for``.
+- ``impaired``: The network was out of service for longer than the failover limit, but only while clock,
+  resource or disk faults, or links that are not [ordinary](#ordinary-links), affected every quorum. If it
+  must work under that fault, expect ``progress`` or ``serves`` in ``during``. Otherwise waive ``available``
+  for the step, so that a gate can launch.
+- ``suspected``: The nodes [may have lost final blocks](#nodes-that-report-no-final-block). A gate does not
+  launch, even if a repeat holds. Add a query by ``$height`` for ``finalized``.
+- ``open_outage``: A fault ended while its quorum was out of service, before the failover limit. Give the step
+  ``for: 1.5 failovers``.
+- ``unexamined``: The faults never put the check to the test; for example, none left a quorum. A gate lists
+  this only if it applies to every trial. Add a step that does.
+- ``unused``: No check uses a fact of your own queries. Make it a [health fact](../roles.md#health), or add an
+  expectation.
+- ``never_stopped``: A version ran, and no graceful stop of it was seen to end. Add a ``restart`` with
+  ``signal: term``.
+- ``left_out``: A check passed, but without a part, such as [old final blocks](#old-final-blocks). The reason
+  names the part.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +33,13 @@ from itertools import pairwise
 from math import inf
 
 from faults.node_references import IDENTITY_FACTS
-from runner.judge.findings.finding import Answer
-from runner.judge.findings.share import names
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.share import names
+from runner.evidence.findings.spans import Spans
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.judge.signals.expressions import required_facts
 from runner.judge.signals.sample_results import SampleResult
-from runner.judge.state.index import JournalIndex
 from runner.judge.windows.window import Window
 from runner.observers.fact_parameters import facts_in
 from runner.records.checks import STANDARD
@@ -27,6 +50,7 @@ from runner.scenario.model import Scenario
 from runner.scenario.observers.observe import facts_of, lacks_verification
 from runner.scenario.standard.conditions import queries_by_group
 from runner.scenario.standard.voting_power import power_facts
+from runner.state.index import JournalIndex
 
 
 def of_passes(

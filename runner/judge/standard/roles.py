@@ -9,8 +9,8 @@ from itertools import dropwhile, pairwise
 from math import inf
 from operator import not_
 
-from runner.judge.decision.view import View
-from runner.judge.observed.proposals import Proposal, turns, unbroken_turns
+from runner.evidence.decision.view import View
+from runner.evidence.observed.proposals import Proposal, turns, unbroken_turns
 from runner.predicates.standard.health import recent_health
 from runner.predicates.standard.proposers import blocks_since
 from runner.records.checks import STANDARD

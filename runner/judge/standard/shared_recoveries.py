@@ -1,11 +1,19 @@
-"""A recovery that decides for several faults, because they overlapped or left no time in between."""
+"""A recovery that decides for several faults, because they overlapped or left no time in between.
+
+Overlapping faults share one recovery. If a fault begins before the previous recovery could be judged, the
+recovery from the later fault decides for both. The verdict says so, and its recovery time is at least as long
+as the network failed between the faults.
+
+The exception is a later fault with a waiver that the earlier fault lacks. Its recovery checks less, so it
+cannot replace the earlier one, and the trial is inconclusive. Start that fault later.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
-from runner.judge.findings.finding import Answer
+from runner.evidence.findings.finding import Answer
 from runner.judge.windows.window import Window
 from runner.records.verdict import ExpectationVerdict
 

@@ -1,4 +1,9 @@
-"""The windows of the standard checks: one recovery for each gap between the faults, and the invariants."""
+"""The windows of the standard checks: one recovery for each gap between the faults, and the invariants.
+
+Overlapping faults form a group with one recovery, which is watched until the next group begins. After a
+permanent fault, only a healthy quorum owes a recovery. A waiver for some steps splits an ``always`` window,
+and the worst part is the result.
+"""
 
 from __future__ import annotations
 
@@ -8,11 +13,7 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.claims.fault_verification import Proof
 from runner.judge.excuses.other_faults import EDGE_S, OtherFaults
-from runner.judge.state.healthy_quorum import HealthyQuorums
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import Occurrence
 from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows import window_bounds
 from runner.judge.windows.frame import Frame
@@ -20,6 +21,10 @@ from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver
 from runner.scenario.checks.waivers import conditions, for_steps, step_waivers, without_nodes
 from runner.scenario.model import All, Expectation, Network, Scenario
+from runner.state.healthy_quorum import HealthyQuorums
+from runner.state.index import JournalIndex
+from runner.state.occurrences import Occurrence
+from runner.verification.fault_verification import Proof
 
 
 @dataclass

@@ -6,15 +6,12 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
-from runner.judge.claims.fault_verification import Proof
-from runner.judge.findings.finding import Answer
-from runner.judge.findings.logic import SEVERITY
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.logic import SEVERITY
 from runner.judge.standard import omissions
+from runner.judge.standard.passive_checks import RecordedDamage
 from runner.judge.standard.standard_frames import groups_of, owed_recovery
-from runner.judge.standard.unchecked_damage import UncheckedDamage
 from runner.judge.standard.unstopped_versions import unstopped_versions
-from runner.judge.state.healthy_quorum import HealthyQuorums
-from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import Incident
@@ -23,6 +20,9 @@ from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.checks.standard_checks import RECOVERY, StandardChecks
 from runner.scenario.model import Scenario
+from runner.state.healthy_quorum import HealthyQuorums
+from runner.state.index import JournalIndex
+from runner.verification.fault_verification import Proof
 
 
 def merged(
@@ -57,10 +57,23 @@ def merged(
     return tuple(kept), list(dict.fromkeys([*lacking.values(), *(one for _, one in omitted)]))
 
 
+def with_passive(
+    results: Sequence[ExpectationVerdict], failures: Iterable[tuple[str, ExpectationVerdict]]
+) -> tuple[ExpectationVerdict, ...]:
+    """Add the worst of each passive check's ``failures``, unless an expectation has reported that damage."""
+    reported = {damage_of(cause) for one in results if one.verdict == "violated" for cause in one.causes}
+    added: dict[str, ExpectationVerdict] = {}
+    for check, one in sorted(failures, key=lambda pair: SEVERITY[Answer(pair[1].verdict)]):
+        if DAMAGE[check].kind not in reported:
+            hint = f"if the scenario intends this, add waive: [{{check: {check}, reason: WHY}}]"
+            added.setdefault(check, replace(one, hints=(*one.hints, hint)))
+    return (*results, *added.values())
+
+
 def not_checked(
     scenario: Scenario, checks: StandardChecks, index: JournalIndex, proofs: Mapping[str, Proof]
 ) -> Iterator[NotChecked]:
-    """Yield what a run could not check. Format 1 claims only to have checked the stops of its upgrades."""
+    """Yield what a run could not check. Without standard checks, it claims only its upgrades' stops."""
     is_complete = not abnormal_end(index) and index.end_reason != "violated"
     has_upgrade = any("version" in proof.occurrence.claims for proof in proofs.values())
     if scenario.standard:
@@ -85,7 +98,7 @@ def with_damage(
     incidents: Sequence[Incident],
     results: Sequence[ExpectationVerdict],
     checks: StandardChecks,
-    damage: UncheckedDamage,
+    damage: RecordedDamage,
     index: JournalIndex,
     *,
     is_held: bool,

@@ -8,8 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from runner.judge.findings.share import names
-from runner.judge.state.index import JournalIndex
+from runner.evidence.findings.share import names
 from runner.predicates.predicate import Predicate
 from runner.records.standard_checks import Derived, NotChecked
 from runner.scenario.checks.standard_checks import STEADY, standard_checks
@@ -17,6 +16,7 @@ from runner.scenario.checks.waivers import conditions, is_named
 from runner.scenario.model import Group, Scenario
 from runner.scenario.observers.observe import queries_of
 from runner.scenario.standard.conditions import declared_blocks
+from runner.state.index import JournalIndex
 from runner.workload.history import tally
 
 

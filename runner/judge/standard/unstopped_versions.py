@@ -1,15 +1,26 @@
-"""The versions that ran, and were never stopped gracefully."""
+"""The versions that ran, and were never stopped gracefully.
+
+After the last recovery, Seatrial gracefully stops one node of each group and version that no step has
+stopped. It does so only in a network that the trial has started or deployed, and does not stop helpers. A
+conflict or rollback that a node reports meanwhile counts too.
+
+Your own ``no_crash`` in ``always`` also judges this final stop, including its ``stop_within``. A waiver of
+``graceful_stop`` without ``steps`` cancels the stop, so ``expect`` then has none to judge.
+
+The stop has its group's timeout, and counts neither towards ``--timeout`` nor towards the verdict's duration.
+Ctrl-C during the stop interrupts the trial.
+"""
 
 from __future__ import annotations
 
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.node_versions import declared_version
 from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.scenario.checks.waivers import is_named
 from runner.scenario.model import Group, Network
+from runner.state.index import JournalIndex
 
 _JUDGED = ("clean", "crashed", "forced", "unknown")
 

@@ -8,11 +8,11 @@ from math import inf
 
 from faults.fields import has_selector
 from faults.select import describe
-from runner.judge.findings.share import grouped
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.share import grouped
 from runner.judge.signals.expressions import bare_cause, leaves
 from runner.judge.signals.sample_results import Resolution
 from runner.judge.windows.window import Track, Window
-from runner.predicates.predicate import Answer, Finding
 from runner.records.cause import Cause, Observation, observations
 from runner.scenario.model import All, Named, Not, That
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import PurePath
 
-from runner.judge.state.index import JournalIndex
+from runner.evidence.findings.finding import Answer
 from runner.judge.verdict.node_versions import versions_at
 from runner.judge.verdict.remedies import fitted
 from runner.judge.windows.window import Window
-from runner.predicates.predicate import Answer
 from runner.records.checks import SELF_CONTAINED
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.model import Network, Scenario
+from runner.state.index import JournalIndex
 
 ROUNDING_S = 0.001
 

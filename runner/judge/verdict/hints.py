@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
-from runner.judge.findings.share import names
-from runner.judge.observed.block_interval import INTERVALS
+from runner.evidence.findings.share import names
+from runner.evidence.observed.block_interval import INTERVALS
 from runner.judge.signals.expressions import predicates
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import Occurrence
 from runner.judge.windows.window import Window
 from runner.predicates.chain.progress import MIN_STALL_S
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
+from runner.state.index import JournalIndex
+from runner.state.occurrences import Occurrence
 
 
 def wall_clock_hint(window: Window, index: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:

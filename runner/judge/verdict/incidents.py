@@ -6,14 +6,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice
 from math import inf
 
+from runner.evidence.finality.blocks.points import EMPTY
+from runner.evidence.findings.share import names
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.process_index import Crash
+from runner.evidence.observed.stops import Stop
 from runner.judge.excuses.host_stalls import HostStalls
-from runner.judge.findings.share import names
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.process_index import Crash
-from runner.judge.observed.snapshot import EMPTY
-from runner.judge.observed.stops import Stop
-from runner.judge.state.history import History
-from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.node_versions import declared_version
 from runner.records.blind_spots import Incident
 from runner.records.checks import DAMAGE
@@ -21,6 +19,8 @@ from runner.records.standard_checks import AppliedWaiver
 from runner.records.stops import StopVerdict
 from runner.records.verdict import WorkloadVerdict
 from runner.scenario.model import Group, Network
+from runner.state.history import History
+from runner.state.index import JournalIndex
 
 FINAL = "finalized"
 STALLED_SHARE = 0.25
@@ -35,6 +35,12 @@ def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
     return (*islice(conflicts, 1), *_crashes(index))
 
 
+def recorded_damage(found: Iterable[Incident], workloads: Mapping[str, WorkloadVerdict]) -> set[str]:
+    """Return the kinds of damage among the incidents ``found`` and the workloads' lost writes."""
+    kinds = {one.kind for one in found if one.is_damage}
+    return {*kinds, *(DAMAGE["nothing_lost"].kind for load in workloads.values() if load.lost)}
+
+
 def waived_writes(
     workloads: Mapping[str, WorkloadVerdict], waivers: Iterable[AppliedWaiver], index: JournalIndex
 ) -> Iterator[Incident]:
@@ -43,7 +49,7 @@ def waived_writes(
     for name, load in workloads.items():
         for check, count, verb in (
             ("nothing_lost", load.lost, "lost"),
-            ("nothing_twice", load.doubled, "duplicated"),
+            ("nothing_twice", load.duplicated, "duplicated"),
         ):
             if count and check in waived:
                 text = f"{name}: the network {verb} at least {count} of {load.sent} writes"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from runner.judge.state.index import JournalIndex
 from runner.scenario.model import Group, Network
+from runner.state.index import JournalIndex
 
 UNNAMED = "initial"
 

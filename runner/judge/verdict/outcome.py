@@ -1,4 +1,10 @@
-"""The run's verdict, exit code and ranked reasons, derived from its expectations and faults."""
+"""The run's verdict, exit code and ranked reasons, derived from its expectations and faults.
+
+A run is also inconclusive if it has no expectations, unless a Chaos Toolkit experiment supplies them (``led``
+in the header), or if a ``when`` is never met. So is a run in which a step cannot choose its targets from the
+live graph: the graph stays unknown, has no edges, has too few cut vertices, or is already split before
+``min_cut``. Such a step is checked against ``limits`` only when it starts.
+"""
 
 from __future__ import annotations
 
@@ -6,14 +12,14 @@ from collections.abc import Iterator, Sequence
 
 from faults.starve import NO_SPACE
 from runner.judge.excuses import forced_stops, host_stalls
-from runner.judge.state import failed_commands
-from runner.judge.state.index import JournalIndex
 from runner.judge.verdict.containers import REMEDIES
 from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.seriousness import failure_rank
 from runner.records.time_format import format_measured
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
+from runner.state import failed_commands
+from runner.state.index import JournalIndex
 
 NOTHING_EXPECTED = "the scenario has no expectations, so nothing was checked; add 'expect'"
 

@@ -9,16 +9,16 @@ from functools import cached_property
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.decision.observations import DERIVED_FROM
-from runner.judge.findings import advice
-from runner.judge.findings.share import names
-from runner.judge.findings.spans import Span, Spans
-from runner.judge.observed.node_states import Duty
+from runner.evidence.decision.observations import DERIVED_FROM
+from runner.evidence.findings import advice
+from runner.evidence.findings.share import names
+from runner.evidence.findings.spans import Span, Spans
+from runner.evidence.observed.node_states import Duty
 from runner.judge.signals.expressions import bare_cause, leaves
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import Event
 from runner.judge.windows.window import Window
 from runner.records.verdict import ExpectationVerdict
+from runner.state.index import JournalIndex
+from runner.state.occurrences import Event
 
 MIN_FAILURE_S = 1.0
 

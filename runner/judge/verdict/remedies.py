@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from runner.judge.findings import advice
+from runner.evidence.findings import advice
 from runner.judge.signals.expressions import predicates
 from runner.judge.standard.obstacles import comparison_advice
 from runner.scenario.model import Expectation, Scenario

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Literal, NamedTuple
 
-from runner.judge.findings.finding import Answer
-from runner.judge.findings.spans import Span
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.spans import Span
 from runner.judge.windows import invariant_wording, recovery_wording
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.window import Track, Window

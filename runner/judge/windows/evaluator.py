@@ -12,12 +12,12 @@ from functools import cached_property
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.decision.claimed_period import COMMAND_S
+from runner.evidence.decision.claimed_period import COMMAND_S
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.spans import NEVER, Span, Spans
+from runner.evidence.observed.visibility import exceeds_resolution, resolution_s
 from runner.judge.excuses.host_stalls import HostStalls
 from runner.judge.excuses.table import Excuse, times_of
-from runner.judge.findings.finding import Answer
-from runner.judge.findings.spans import NEVER, Span, Spans
-from runner.judge.observed.visibility import exceeds_resolution, resolution_s
 from runner.judge.signals.sample_results import EPSILON, SampleResult
 from runner.judge.signals.signal import Period, Seen, Signal
 from runner.judge.windows.frame import Frame

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from math import inf
 
+from runner.evidence.findings.spans import Span
 from runner.judge.excuses.host_stalls import HostStalls
 from runner.judge.excuses.other_faults import OtherFaults
 from runner.judge.excuses.table import Excuse, times_of
-from runner.judge.findings.spans import Span
 from runner.judge.signals.sample_results import EPSILON
 from runner.judge.windows.window_rules import Recovers
 

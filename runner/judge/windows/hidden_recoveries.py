@@ -6,8 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from math import inf
 
-from runner.judge.decision.view import View
-from runner.judge.findings.finding import Answer, Finding
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Answer, Finding
 
 
 @dataclass

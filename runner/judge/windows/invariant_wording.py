@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from runner.judge.findings import advice
-from runner.judge.findings.spans import Span, Spans
+from runner.evidence.findings import advice
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.spans import Span, Spans
 from runner.judge.signals import sample_results as rules
 from runner.judge.signals.expressions import conjuncts, progress_fact
 from runner.judge.signals.sample_results import SampleResult
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.window import Track, Window
 from runner.judge.windows.wording import Wording
-from runner.predicates.predicate import Answer
 
 
 def held(window: Window, track: Track) -> Wording:

@@ -3,6 +3,9 @@
 A later fault or a host stall excuses an ordinary failure for a while afterwards, because the network needs
 time to recover. It does not explain why n1 still has 400 open files when it had 40 before. So such a failure
 is excused only while the disturbance lasts, and the window stays open to see whether it ends.
+
+The amounts are ``memory``, ``open_files``, ``threads``, and any reported fact with a relative bound that is
+neither a counter nor a height.
 """
 
 from __future__ import annotations
@@ -15,12 +18,12 @@ from itertools import groupby
 from math import inf
 from typing import Any
 
+from runner.evidence.findings.evidence import Excess, Gap
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.spans import NEVER, Span, Spans
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.visibility import exceeds_resolution, resolution_s
 from runner.judge.excuses.table import times_of
-from runner.judge.findings.evidence import Excess, Gap
-from runner.judge.findings.finding import Answer, Finding
-from runner.judge.findings.spans import NEVER, Span, Spans
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.visibility import exceeds_resolution, resolution_s
 from runner.judge.signals.node_results import NodeResults
 from runner.judge.signals.sample_results import EPSILON, SampleResult
 from runner.judge.signals.signal import Signal

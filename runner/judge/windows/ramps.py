@@ -1,15 +1,19 @@
-"""Whether ``during`` covers the ramps of a staggered fault, in which only some of its parts are active."""
+"""Whether ``during`` covers the ramps of a staggered fault, in which only some of its parts are active.
+
+The whole step includes its stops, also for a graceful kill. The conditions that may need the fault's full
+effect are ``stalled``, ``isolated``, ``not``, and a bound on the graph or on running targets.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Set
 
+from runner.evidence.findings.spans import Span
 from runner.judge.excuses.other_faults import EDGE_S, STOPPING_CLAIMS
-from runner.judge.observed.visibility import Span
 from runner.judge.signals.expressions import conjuncts, is_cumulative
-from runner.judge.state.occurrences import Occurrence
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.scenario.model import Is, Named, That
+from runner.state.occurrences import Occurrence
 
 
 def covers_ramps(expression: That, occurrence: Occurrence, bystanders: Set[str], *, rolls: bool) -> bool:

@@ -6,17 +6,18 @@ from collections.abc import Sequence
 from itertools import takewhile
 from math import inf
 
+from runner.evidence.findings import advice
+from runner.evidence.findings.finding import Answer
+from runner.evidence.observed.visibility import exceeds_resolution
 from runner.judge.excuses.other_faults import EDGE_S
-from runner.judge.findings import advice
-from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.signals import sample_results as rules
 from runner.judge.signals.sample_results import EPSILON, POLL_MORE, SampleResult
 from runner.judge.signals.signal import Seen
 from runner.judge.windows.evaluator import Evaluation
-from runner.judge.windows.window import Frame, Track, Window
+from runner.judge.windows.frame import Frame
+from runner.judge.windows.window import Track, Window
 from runner.judge.windows.window_rules import Recovery
 from runner.judge.windows.wording import Wording, cut_short, nothing_examined
-from runner.predicates.predicate import Answer
 
 _BETWEEN_POLLS = "the deadline fell between two observations"
 

@@ -6,24 +6,25 @@ from collections.abc import Callable, Sequence
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.claims.result import TOLERANCE_S
-from runner.judge.decision.soundness import FIX_CUSTOM_CODE
+from runner.evidence.decision.soundness import FIX_CUSTOM_CODE
+from runner.evidence.findings import advice
+from runner.evidence.findings.finding import Answer
+from runner.evidence.findings.share import names
+from runner.evidence.observed.visibility import exceeds_resolution
 from runner.judge.excuses import doubts, refutations
-from runner.judge.findings import advice
-from runner.judge.findings.finding import Answer
-from runner.judge.findings.share import names
-from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.signals.sample_results import EPSILON, Resolution
 from runner.judge.windows import invariant_wording, leaks, recovery_wording, wording
 from runner.judge.windows.condition import Condition
 from runner.judge.windows.window import Window
 from runner.judge.windows.wording import Wording
 from runner.scenario.checks.windows import DEADLINE_S
+from runner.verification.result import TOLERANCE_S
 
 # -- one condition
 
 
 def _counterexample_is_excused(condition: Condition) -> Wording | None:
+    """A forced stop or a host stall can explain the refutation."""
     refutation = condition.evaluation.refutation
     if refutation and refutation.excuse:
         return wording.excused(condition.violation().reason, refutation.excuse)
@@ -31,6 +32,7 @@ def _counterexample_is_excused(condition: Condition) -> Wording | None:
 
 
 def _failure_is_excused(condition: Condition) -> Wording | None:
+    """The condition would be violated without its doubts."""
     window, track, evaluation, answer, _ = condition
     if answer is Answer.HELD:
         return None
@@ -51,11 +53,13 @@ def _run_ended_early(condition: Condition) -> Wording | None:
 
 
 def _gap_may_hide_failure(condition: Condition) -> Wording | None:
+    """A failure may have broken the rule unobserved."""
     window, track, evaluation, _, failures = condition
     return invariant_wording.possible_violation(window, track, evaluation, failures[0]) if failures else None
 
 
 def _pass_was_withdrawn(condition: Condition) -> Wording | None:
+    """The samples passed provisionally, and the window closed before that was confirmed."""
     frame, review = condition.window.frame, condition.track.withdrawn
     if review and (condition.rule != "recovers" or (review.overall and frame.excused_from > frame.closes)):
         return Wording(review.reason, review.remedy)
@@ -83,6 +87,7 @@ def _no_sample_passed(condition: Condition) -> Wording | None:
 
 
 def _history_is_incomplete(condition: Condition) -> Wording | None:
+    """The last result of a condition on the whole history is missing, unknown or too early."""
     finding = condition.track.last
     if condition.answer is Answer.HELD:
         return None
@@ -106,11 +111,13 @@ def _witness_was_starting(condition: Condition) -> Wording | None:
 
 
 def _recovery_is_uncertain(condition: Condition) -> Wording | None:
+    """Neither a recovery nor a missed deadline is certain."""
     window, track, evaluation, answer, _ = condition
     return None if answer is Answer.HELD else recovery_wording.undecided(window, track, evaluation)
 
 
 def _last_events_unseen(condition: Condition) -> Wording | None:
+    """A forbidden event may have occurred in a final gap."""
     last = condition.track.sample_results[-1]  # the last result of such a condition covers the window
     if condition.track.is_irreversible and last.is_gap and not condition.window.frame.cut_short:
         return Wording(last.finding.reason, last.finding.remedy)
@@ -158,6 +165,7 @@ def _start_was_too_late(condition: Condition) -> Wording | None:
 
 
 def _window_never_opened(window: Window) -> Wording | None:
+    """The window's fault did not begin or end."""
     return Wording(window.frame.why_unknown, window.frame.remedy) if window.frame.why_unknown else None
 
 
@@ -194,6 +202,7 @@ def _node_had_no_result(window: Window, result: Resolution) -> Wording | None:
 
 
 def _host_explains_idleness(window: Window, result: Resolution) -> Wording | None:
+    """A host stall can explain a required standstill."""
     if not any(doubts.explains_idleness(window, track) for track in window.member_tracks):
         return None
     excuse = doubts.main_excuse(window, window.onset, window.end)

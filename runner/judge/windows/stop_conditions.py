@@ -2,6 +2,9 @@
 
 A condition with an unknown result has no effect: the run continues for lack of data, not because the network
 is healthy.
+
+A run is inconclusive if such a condition was unknown for more than half of the time, unless it is an
+``until`` that was eventually met. Nodes that a fault has stopped count neither way.
 """
 
 from __future__ import annotations
@@ -9,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from runner.judge.decision.view import View
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Answer, Finding
 from runner.judge.signals.expressions import evaluate
-from runner.judge.state.index import JournalIndex
-from runner.predicates.predicate import Answer, Finding
 from runner.scenario.model import Scenario, That
+from runner.state.index import JournalIndex
 
 
 @dataclass

@@ -11,13 +11,14 @@ from functools import cached_property
 from math import inf
 
 from faults.fields import Targets, has_selector
-from runner.judge.decision.view import View
+from runner.evidence.decision.view import View
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.logic import applicable, conjunction
+from runner.evidence.findings.spans import Spans
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.snapshot import Snapshot
+from runner.evidence.observed.visibility import exceeds_resolution
 from runner.judge.excuses import forced_stops
-from runner.judge.findings.logic import applicable, conjunction
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.snapshot import Snapshot
-from runner.judge.observed.visibility import exceeds_resolution
 from runner.judge.signals import sample_results as rules
 from runner.judge.signals import stopping_nodes
 from runner.judge.signals.expressions import (
@@ -41,10 +42,9 @@ from runner.judge.signals.expressions import (
 from runner.judge.signals.node_results import NodeResults
 from runner.judge.signals.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.windows.evaluator import Evaluation
-from runner.judge.windows.frame import Frame as Frame
+from runner.judge.windows.frame import Frame
 from runner.judge.windows.hidden_recoveries import HiddenRecoveries
 from runner.judge.windows.leaks import LeakSignal
-from runner.predicates.predicate import Answer, Finding
 from runner.records.progress_limit import ProgressLimit
 from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Expectation, Named, That

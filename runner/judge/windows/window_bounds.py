@@ -1,4 +1,13 @@
-"""The bounds of each expectation's windows, from actual rather than planned fault times."""
+"""The bounds of each expectation's windows, from actual rather than planned fault times.
+
+``during`` leaves out the samples of its first and last 0.3 s, and any whose responses came after the heal.
+Forbidden events, such as crashes and reorgs, count from the fault's command until 0.1 s before its heal. Its
+``within`` allows forbidden log lines, changes and gaps until the window opens. It allows no safety failure,
+and a possible one is unknown. Required lines and ``gain`` count from the fault's start.
+
+After a ``crash_point``, or a ``churn`` that ends with a join, the deadline counts from the last start, but
+the window still closes ``within`` plus ``hold`` after the step.
+"""
 
 from __future__ import annotations
 
@@ -7,22 +16,21 @@ from dataclasses import replace
 from functools import partial
 from math import inf
 
-from runner.judge.claims.claim import instantaneous_claims
-from runner.judge.claims.fault_verification import Proof
-from runner.judge.claims.result import TOLERANCE_S
-from runner.judge.claims.storage import last_crash_restart
-from runner.judge.excuses.other_faults import EDGE_S as EDGE_S
-from runner.judge.excuses.other_faults import other_faults
-from runner.judge.findings import advice
-from runner.judge.findings.share import names
-from runner.judge.observed.visibility import Span
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import Occurrence
+from runner.evidence.findings import advice
+from runner.evidence.findings.share import names
+from runner.evidence.findings.spans import Span
+from runner.judge.excuses.other_faults import EDGE_S, other_faults
 from runner.judge.verdict.outcome import LET_FINISH, abnormal_end
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.ramps import covers_ramps, ramp_caveats
 from runner.scenario.checks.windows import CHECK_WITHIN_S, HOLD_S, window_times, within_and_hold
 from runner.scenario.model import Expectation
+from runner.state.index import JournalIndex
+from runner.state.occurrences import Occurrence
+from runner.verification.claim import instantaneous_claims
+from runner.verification.fault_verification import Proof
+from runner.verification.result import TOLERANCE_S
+from runner.verification.storage import last_crash_restart
 
 NOT_STEADY = (
     "the steady state was never reached",

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.logic import SEVERITY
 from runner.judge.excuses import doubts, refutations
-from runner.judge.findings.logic import SEVERITY
 from runner.judge.signals.sample_results import Resolution, samples
 from runner.judge.verdict.causes import causes_at_run_end, causes_of
 from runner.judge.windows import wording
@@ -13,7 +14,6 @@ from runner.judge.windows.condition import Condition
 from runner.judge.windows.reservations import RESERVATIONS
 from runner.judge.windows.window import Track, Window
 from runner.judge.windows.wording import Wording
-from runner.predicates.predicate import Answer, Finding
 from runner.records.cause import Cause
 
 

@@ -1,6 +1,28 @@
 """The two rules that decide a window. Both are monotone: more time in which a condition is met never hurts.
 
 The evaluator applies a rule twice, to the worst and to the best reading of what was observed.
+
+**Throughout.** No failure may last longer than ``tolerate``, from its first sample to its last. That is the
+time for which the predicate fails: for ``progress`` it begins one stall time after the halt, and for
+``serves`` it follows an average. A failure that goes on from flap to flap adds up, and gives unknown beyond
+the limit. A failure in progress at the end of ``always`` is unknown.
+
+**Recovers.** The recovery is the start of the last unbroken period in which the condition is met.
+
+- Any failure or long gap restarts an unfinished hold. A gap that outlasts the deadline gives unknown, unless
+  the remaining observations prove a violation.
+- A failure in progress when the window closes is followed until it ends or is a relapse, and an overdue block
+  is awaited. If the run is cut short first, the result is unknown.
+- The result is also unknown if the deadline falls between the last failing poll and the first passing one.
+- A Chaos Toolkit probe, like ``--brief``, stops watching once the hold is complete.
+
+**Short failures add up.** ``RECURRENCES`` brief failures after a recovery violate it if, at their own pace,
+the next is not overdue when the window closes or another fault begins. After two, the run continues until a
+third is overdue. If it ends first, and the second came after the deadline, the result is unknown. The same
+rule makes recurring brief silences violate ``up`` in ``during`` and ``always``, unless it has ``tolerate``.
+
+Two kinds of polling noise do not count: a single sample in which a node is one block too far behind, and
+failures at up to twice the rate that the condition had from the steady state's hold to the first fault.
 """
 
 from __future__ import annotations
@@ -11,8 +33,8 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
-from runner.judge.findings.spans import NEVER, Span, Spans
-from runner.judge.observed.visibility import exceeds_resolution, resolution_s
+from runner.evidence.findings.spans import NEVER, Span, Spans
+from runner.evidence.observed.visibility import exceeds_resolution, resolution_s
 from runner.judge.signals.sample_results import EPSILON
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from runner.evidence.findings.evidence import Coverage
+from runner.evidence.findings.share import names
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.judge.excuses import host_stalls
 from runner.judge.excuses.table import Excuse
-from runner.judge.findings.evidence import Coverage
-from runner.judge.findings.share import names
-from runner.judge.observed.visibility import RESOLUTION_S
 from runner.judge.signals import sample_results
 from runner.judge.signals.sample_results import SampleResult
 from runner.judge.windows.window import Window

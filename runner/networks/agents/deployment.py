@@ -3,7 +3,7 @@
 Any image with ``python3`` works, and the agent's version always matches the runner's. The container must be
 unconfined, have ``CAPABILITIES``, share the host's PID and cgroup namespaces (for Docker, see
 ``DOCKER_PRIVILEGES``), and mount the host's ``/run/seatrial`` and ``/sys/fs/cgroup``. Its main process is
-``guard``. The runner writes ``archive`` to the stdin of ``unpack``, then runs ``attach`` as the relay for
+``guard``. The runner writes ``archive`` to the stdin of ``unpack``, then runs ``attach`` as the proxy for
 each connection.
 
 On a plain host nothing is unpacked: the ``bootstrap_command`` command runs the agent from the
@@ -101,7 +101,7 @@ def bootstrap_command(words: Sequence[str]) -> list[str]:
 def bootstrap_payload() -> bytes:
     """Return the loader and code archive that a ``bootstrap_command`` command reads first from stdin."""
     # The bootstrap executes only the first line, so the loader's source is quoted as one ASCII literal.
-    return f"exec({(AGENT / 'host' / 'piped.py').read_text()!a})\n".encode() + archive()
+    return f"exec({(AGENT / 'bootstrap' / 'piped.py').read_text()!a})\n".encode() + archive()
 
 
 _BOOTSTRAP = "; ".join(
@@ -122,4 +122,4 @@ _BOOTSTRAP = "; ".join(
 
 def _script_command(script: str) -> list[str]:
     """Return a ``python3 -c`` command for a script that runs before the agent is unpacked."""
-    return ["python3", "-c", (AGENT / "host" / f"{script}.py").read_text()]
+    return ["python3", "-c", (AGENT / "bootstrap" / f"{script}.py").read_text()]

@@ -268,7 +268,7 @@ class Fleet:
         do: str,
         *,
         within_s: float = 10.0,
-        eye: bool = False,
+        monitor: bool = False,
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
@@ -276,12 +276,12 @@ class Fleet:
 
         Raises LinkError with the first failing host's error, after all hosts have been tried.
 
-        ``do`` is the request type. ``eye`` addresses the agents' monitor processes. ``meanwhile`` is called
-        in the caller's thread while waiting, and can raise to abort.
+        ``do`` is the request type. ``monitor`` addresses the agents' monitor processes. ``meanwhile`` is
+        called in the caller's thread while waiting, and can raise to abort.
         """
         if not self._hosts:
             raise LinkError("no agent is connected", "lost")
-        options = {"within_s": within_s, "eye": eye, "meanwhile": meanwhile}
+        options = {"within_s": within_s, "monitor": monitor, "meanwhile": meanwhile}
         # A ``reconcile`` request carries fault changes. No node may change hosts while they are split up.
         if do == "reconcile":
             with self._placement_lock:
@@ -301,8 +301,8 @@ class Fleet:
         from runner.networks.agents.grpc_client.translator import GrpcTranslator
 
         def send(action: str, fields: Mapping[str, Any], within_s: float) -> Any:
-            # ``eye`` addresses the monitor processes. No callback (``meanwhile``) runs during the wait.
-            return self._request(action, fields, {"within_s": within_s, "eye": True, "meanwhile": None})
+            # No callback (``meanwhile``) runs during the wait.
+            return self._request(action, fields, {"within_s": within_s, "monitor": True, "meanwhile": None})
 
         self._grpc = self._grpc or GrpcTranslator(send)
         return self._grpc

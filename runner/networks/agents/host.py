@@ -33,16 +33,18 @@ class Host:
         fields: Mapping[str, Any],
         *,
         within_s: float,
-        eye: bool = False,
+        monitor: bool = False,
         meanwhile: Callable[[], None] | None = None,
     ) -> Callable[[], Any]:
         """Return a callable that sends a request of type ``do`` to this host's agent.
 
-        Times in ``fields`` are on the runner's clock. ``eye`` addresses the agent's monitor process.
+        Times in ``fields`` are on the runner's clock. ``monitor`` addresses the agent's monitor process.
         ``meanwhile`` is called while waiting and can raise to abort.
         """
         converted = self._to_host_clock(fields)
-        return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **converted)
+        return lambda: self.link.request(
+            do, within_s=within_s, monitor=monitor, meanwhile=meanwhile, **converted
+        )
 
     def _to_host_clock(self, fields: Mapping[str, Any]) -> dict[str, Any]:
         """Convert the times in a request, including those of scheduled fault changes, to the host's clock."""

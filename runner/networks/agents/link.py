@@ -1,7 +1,7 @@
 """The runner's end of a pipe to an agent: requests, replies and asynchronous events.
 
 One reader thread parses lines into replies and events. Request routing and clock conversion are in ``fleet``;
-reconnection is in ``relay``.
+reconnection is in ``reconnecting_link``.
 """
 
 from __future__ import annotations
@@ -51,13 +51,13 @@ class Link(Protocol):
         do: str,
         *,
         within_s: float = 10.0,
-        eye: bool = False,
+        monitor: bool = False,
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
         """Send a request of the type ``do`` and wait for its result. Raises LinkError.
 
-        ``eye`` addresses the agent's monitor process. ``meanwhile`` is called repeatedly during the wait.
+        ``monitor`` addresses the agent's monitor process. ``meanwhile`` is called repeatedly during the wait.
         """
 
     def close(self) -> None:
@@ -96,7 +96,7 @@ class AgentLink:
         do: str,
         *,
         within_s: float = 10.0,
-        eye: bool = False,
+        monitor: bool = False,
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
@@ -104,7 +104,7 @@ class AgentLink:
 
         ``meanwhile`` is called about ten times a second while waiting and can raise to abort.
 
-        ``do`` is the request type, and ``eye`` addresses the agent's monitor process.
+        ``do`` is the request type, and ``monitor`` addresses the agent's monitor process.
         """
         done, replies = threading.Event(), list[Mapping[str, Any]]()
         with self._lock:
@@ -112,8 +112,8 @@ class AgentLink:
             request_id = self._last_request_id
             self._waiting[request_id] = (done, replies)
         message = {"id": request_id, "do": do, **fields}
-        if eye:
-            message["eye"] = True
+        if monitor:
+            message["monitor"] = True
         sent_at = time.monotonic()
         try:
             self._send(message)

@@ -80,8 +80,7 @@ class _Survey:
 
     def send_and_collect(self, pairs: Sequence[Sequence[Any]] = (), *, last: bool = False) -> None:
         """Have the agents probe ``pairs``, and record the probes that arrived. ``last`` ends the survey."""
-        # ``eye`` addresses the agents' monitor processes.
-        reply = self._request("survey", eye=True, pairs=pairs, last=last, within_s=30)
+        reply = self._request("survey", monitor=True, pairs=pairs, last=last, within_s=30)
         for sender, receiver, protocol, address, port in reply["arrived"]:
             self._arrived[sender, receiver].add((protocol, address, port))
 
@@ -121,12 +120,13 @@ class _Survey:
 
 def _dialed_ports(request: Callable[..., Any], nodes: Sequence[str]) -> dict[str, set[int]]:
     """Return the ports at which each node has connections from the others, such as its published ports."""
-    # ``eye`` addresses the agents' monitor processes.
-    listening = request("sockets", eye=True, within_s=30)["listening"]
+    listening = request("sockets", monitor=True, within_s=30)["listening"]
     dialed: dict[str, set[int]] = {node: set() for node in nodes}
     # One block with all nodes, cut from itself, selects every pair.
     all_pairs = {"blocks": [nodes], "cut": [[0, 0]]}
-    for node_name, peer, stream_key, _ in request("streams", eye=True, of=all_pairs, within_s=30)["streams"]:
+    for node_name, peer, stream_key, _ in request("streams", monitor=True, of=all_pairs, within_s=30)[
+        "streams"
+    ]:
         # A stream key has the local and the remote end, separated by ``>``. Each begins with its port.
         local, remote = (int(end.partition(".")[0]) for end in stream_key.split(">"))
         if local not in listening[node_name]:  # this node is the client, so ``remote`` is the dialled port

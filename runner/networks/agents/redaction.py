@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from faults.agent.excerpt import CUT, END
+from faults.agent.protocol.excerpt import CUT, END
 from runner.redaction import IN_LOGS, REGISTRY
 
 _MARKS = (json.dumps(CUT)[1:-1].encode(), CUT.encode())

@@ -7,7 +7,6 @@ transport.
 from __future__ import annotations
 
 import contextlib
-import inspect
 import os
 import subprocess
 import sys
@@ -18,7 +17,7 @@ from pathlib import Path
 from typing import Protocol
 
 from runner.networks.agents import state_directories
-from runner.networks.agents.relay import Pipe
+from runner.networks.agents.reconnecting_link import Pipe
 
 UPLOAD_TIMEOUT_S = 40.0
 """The handshake timeout when the agent's code has to be uploaded first."""
@@ -28,26 +27,13 @@ class AgentWay(Protocol):
     """The transport to one host's agent."""
 
     def pipe(self) -> Pipe:
-        """Open a relay to the host's daemon, starting the daemon if needed. Raises OSError."""
+        """Open a stdio proxy to the host's daemon, starting the daemon if needed. Raises OSError."""
 
     def left(self, within_s: float) -> list[str]:
         """Describe the run's leftovers on a host whose agent no longer responds.
 
         Wait up to ``within_s`` for an agent that is still healing.
         """
-
-
-Way = AgentWay
-"""The first release's name for ``AgentWay``."""
-
-
-def leftovers(way: AgentWay, within_s: float) -> list[str]:
-    """Describe what a run left on the host of the transport ``way``, waiting up to ``within_s`` for healing.
-
-    In drivers written for the first release, the transport's ``left`` method takes no timeout.
-    """
-    list_leftovers: Callable[..., list[str]] = way.left
-    return list_leftovers(within_s) if inspect.signature(list_leftovers).parameters else list_leftovers()
 
 
 def subprocess_pipe(argv: Sequence[str], complaints: Path) -> Pipe:
@@ -71,11 +57,11 @@ def subprocess_pipe(argv: Sequence[str], complaints: Path) -> Pipe:
     finally:
         os.close(child_stdin)
         os.close(child_stdout)
-    return Pipe(read_fd, write_fd, lambda: _kill_relay(child))
+    return Pipe(read_fd, write_fd, lambda: _kill_proxy(child))
 
 
-def _kill_relay(child: subprocess.Popen[bytes]) -> None:
-    """Kill a relay process; the daemon keeps running."""
+def _kill_proxy(child: subprocess.Popen[bytes]) -> None:
+    """Kill a stdio proxy process; the daemon keeps running."""
     with contextlib.suppress(OSError):
         child.kill()
     with contextlib.suppress(subprocess.TimeoutExpired):
@@ -104,7 +90,7 @@ class CommandTransport:
         if not self.sent:
             return pipe
         unsent = memoryview(self.sent)
-        with contextlib.suppress(BrokenPipeError):  # the relay exited, which the handshake will detect
+        with contextlib.suppress(BrokenPipeError):  # the proxy exited, which the handshake will detect
             while unsent:
                 unsent = unsent[os.write(pipe.write_fd, unsent) :]
         return replace(pipe, greets_within_s=UPLOAD_TIMEOUT_S)

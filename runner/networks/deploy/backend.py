@@ -199,7 +199,7 @@ class Backend(abc.ABC):
 
 def backend_class(kind: str) -> type[Backend]:
     """Import the back end that a key of ``deploy`` selects."""
-    module, _, name = BACKENDS[kind].made_by.partition(":")
+    module, _, name = BACKENDS[kind].backend_class.partition(":")
     cls: type[Backend] = getattr(importlib.import_module(module), name)
     return cls
 

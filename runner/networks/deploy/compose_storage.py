@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
-from faults.agent import data_folder
+from faults.agent.disks import data_folder
 from runner.networks.base import NetworkError
 from runner.networks.deploy.backend import LABEL, Replacement
 from runner.networks.deploy.compose_model import Model, host_path, writable_mounts

@@ -24,7 +24,7 @@ Paths = Annotated[Words, BeforeValidator(as_list, json_schema_input_type=str | l
 class BackendEntry(NamedTuple):
     """The static properties of a back end, available without importing it."""
 
-    made_by: str
+    backend_class: str
     """The ``backend.Backend`` subclass, as ``module:class``."""
     drivers: tuple[str, ...]
     options: tuple[str, ...] = ()
@@ -158,7 +158,7 @@ class Deploy(Values):
             if key in self.model_fields_set and key not in self.backend.options:
                 raise problem(key, "'{key}' does not apply to '{v}': remove it", key=key, v=self.kind)
         if self.up and not self.down:
-            raise problem("up", "'up' needs 'down', the command that removes the network")
+            raise problem("up", "'up' needs 'down', the command that removes the network", needs=("down",))
         if self.within.is_protocol or self.within.value <= 0:
             raise problem("within", "'within' must be a positive wall-clock duration, such as 5m")
         return self

@@ -49,8 +49,8 @@ class DockerDriver(FoundDriver):
         return discovery.node_infos(network, discovery.discover(_engine_for(network), network))
 
     @staticmethod
-    def foretell(network: Network) -> Iterator[str]:
-        """Describe the agent container that a run would create; see ``drivers.foretell``."""
+    def planned_resources(network: Network) -> Iterator[str]:
+        """Describe the agent container that a run would create; see ``drivers.planned_resources``."""
         if image := _image_of(network):
             yield f"a container of {image} for the agent, with administrative access to the Docker host"
 

@@ -102,8 +102,6 @@ class DockerEngine:
             raise self._error_from(result.stderr.strip())
         return result.stdout
 
-    ask = run  # the released name
-
     def containers(self, labels: Iterable[str] = ()) -> list[Container]:
         """List containers with these ``KEY=VALUE`` labels, running or not. Raises NetworkError."""
         filters = [option for label in labels for option in ("--filter", f"label={label}")]

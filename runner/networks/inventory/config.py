@@ -8,8 +8,9 @@ from typing import Annotated, Any, ClassVar, Literal
 from pydantic import AfterValidator, BeforeValidator, Field
 
 from faults.fields import Values, problem
-from runner.networks.config import DriverKeys, SecretFields, Text
+from runner.networks.config import DriverKeys, Text
 from runner.networks.inventory.host import Host, UserField
+from runner.networks.secret_fields import SecretFields
 from runner.urls import split_url
 
 
@@ -93,18 +94,17 @@ class SshSettings(DriverKeys):
     The hosts come from ``inventory``, ``terraform`` or ``consul``. The last two also require ``allow``.
     """
 
-    needed: ClassVar[Mapping[str, str]] = {
+    required_keys: ClassVar[Mapping[str, str]] = {
         "inventory": "a list of hosts, such as inventory: [chain-1, chain-2], or an Ansible inventory file"
     }
-    instead: ClassVar[Mapping[str, tuple[str, ...]]] = {"inventory": ("terraform", "consul")}
+    alternative_keys: ClassVar[Mapping[str, tuple[str, ...]]] = {"inventory": ("terraform", "consul")}
     where = "on these hosts"
 
     inventory: Annotated[list[HostField], Field(min_length=1)] | Text | None = None
-    """List of hosts, or the path of an Ansible inventory. If ``ansible-inventory`` is installed, it resolves
-    the path, which may then also be TOML or a directory, and reads encrypted files with
-    ``ANSIBLE_VAULT_PASSWORD_FILE``. Otherwise, or if it fails, a built-in parser reads INI and YAML, and
-    skips encrypted files. Playbook variables are not read, and ``ansible.cfg`` applies only if
-    ``ANSIBLE_CONFIG`` names it."""
+    """List of hosts, or the path of an Ansible inventory: a file, a directory, or the saved output of
+    ``ansible-inventory --list``. Except for saved output, ``ansible-inventory`` must be installed. It reads
+    encrypted files with ``ANSIBLE_VAULT_PASSWORD_FILE``. Playbook variables are not read, and ``ansible.cfg``
+    applies only if ``ANSIBLE_CONFIG`` names it. Hosts are ordered group by group, as in Ansible's output."""
     terraform: (
         Annotated[TerraformState, BeforeValidator(_by_path, json_schema_input_type=str | TerraformState)]
         | None

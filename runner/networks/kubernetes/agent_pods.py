@@ -19,7 +19,7 @@ from typing import Any
 
 from runner.advised_commands import command
 from runner.networks.agents import deployment, state_directories
-from runner.networks.agents.relay import HostLost, Pipe
+from runner.networks.agents.reconnecting_link import HostLost, Pipe
 from runner.networks.base import NetworkError
 from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Cluster, Json

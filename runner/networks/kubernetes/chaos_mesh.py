@@ -269,14 +269,14 @@ class MeshFleet(Fleet):
         do: str,
         *,
         within_s: float = 10.0,
-        eye: bool = False,
+        monitor: bool = False,
         meanwhile: Callable[[], None] | None = None,
         **fields: Any,
     ) -> Any:
         """Send a request to the agents, but hand its partitions and link faults to Chaos Mesh instead.
 
-        ``do`` is the request's name, and ``fields`` its content. With ``eye``, it goes to the agents' monitor
-        processes.
+        ``do`` is the request's name, and ``fields`` its content. With ``monitor``, it goes to the agents'
+        monitor processes.
 
         Only a ``reconcile`` request has faults. Chaos Mesh receives its changes, and the agents receive the
         same changes without the link faults.
@@ -286,7 +286,7 @@ class MeshFleet(Fleet):
             fields["changes"] = [
                 {**change, "state": _without_links(change["state"])} for change in fields["changes"]
             ]
-        return super().request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
+        return super().request(do, within_s=within_s, monitor=monitor, meanwhile=meanwhile, **fields)
 
     def _merge_and_forward(self, event: Event) -> None:
         """Forward an event. A ``began`` event waits until both Chaos Mesh and the agents have sent theirs."""

@@ -91,7 +91,7 @@ class Pods(DiscoveredGroup):
 class KubernetesSettings(DriverKeys):
     """``driver: kubernetes`` attaches to existing pods (see 'pods')."""
 
-    needed: ClassVar[Mapping[str, str]] = {
+    required_keys: ClassVar[Mapping[str, str]] = {
         "namespace": "the namespace of its pods, such as namespace: testnet"
     }
     groups = Pods
@@ -111,7 +111,7 @@ class KubernetesSettings(DriverKeys):
     """Scope of the 'restart' fault: the ``container`` processes (default) or the whole ``pod``."""
 
     @classmethod
-    def unable(cls, network: Network, condition: OnLinks) -> Iterable[str]:
+    def unsupported_conditions(cls, network: Network, condition: OnLinks) -> Iterable[str]:
         """Describe unsupported parts of a link condition, if the network uses Chaos Mesh."""
         from runner.networks.kubernetes.chaos_mesh_specs import unsupported_parts
 

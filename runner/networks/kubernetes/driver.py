@@ -18,7 +18,7 @@ from runner.networks import fingerprints
 from runner.networks.agents import deployment, state_directories
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import Event, LinkError, OnEvent
-from runner.networks.agents.relay import Pipe
+from runner.networks.agents.reconnecting_link import Pipe
 from runner.networks.agents.transports import AgentWay, heal_and_list_leftovers
 from runner.networks.base import Meanwhile, NetworkError, Report, describe_nodes, group_of, nothing
 from runner.networks.capability import Capability
@@ -96,8 +96,8 @@ class KubernetesDriver(FoundDriver):
         return discovery.discover(Cluster(str(network.place.get("context", ""))), network).groups
 
     @staticmethod
-    def foretell(network: Network) -> Iterator[str]:
-        """Describe the cluster resources that a run would create; see ``drivers.foretell``."""
+    def planned_resources(network: Network) -> Iterator[str]:
+        """Describe the cluster resources that a run would create; see ``drivers.planned_resources``."""
         cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
         # Only check that the agents could be created; this raises otherwise.
         _agents(cluster, network, run="none", stderr_file=Path(os.devnull))

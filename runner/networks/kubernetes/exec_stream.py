@@ -18,7 +18,7 @@ import threading
 from collections import deque
 from collections.abc import Iterator
 
-from runner.networks.agents.relay import Pipe
+from runner.networks.agents.reconnecting_link import Pipe
 
 STDIN, STDOUT, STDERR, STATUS, CLOSE = 0, 1, 2, 3, 255
 CHUNK = 1 << 16
@@ -99,7 +99,7 @@ class ExecStream:
 
     @property
     def pipe(self) -> Pipe:
-        """This stream as a ``Pipe`` for a relay."""
+        """This stream as a ``Pipe`` for a ``ReconnectingLink``."""
         return Pipe(self.read_fd, self.write_fd, self.end)
 
     def end(self) -> None:

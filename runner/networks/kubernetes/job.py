@@ -170,8 +170,6 @@ class RunnerJob:
         except ValueError as error:
             raise NetworkError(f"{self.namespace}/{self.name}: {error}") from None
 
-    ask = run_command  # the released name
-
     def speak(self, argv: Sequence[str]) -> ExecStream:
         """Start a command in the container and return its exec stream. Raises NetworkError."""
         return ExecStream(self._execute(argv))

@@ -130,7 +130,7 @@ def _files() -> dict[str, Mapping[str, Any]]:
     documents: dict[str, Mapping[str, Any]] = {}
     for file in filter(None, _kubeconfig().split(os.pathsep)):
         try:
-            text = input_files.decode(input_files.read_bytes(Path(file).expanduser(), MAX_INVENTORY_BYTES))
+            text = input_files.read_text(Path(file).expanduser(), MAX_INVENTORY_BYTES)
             yaml_size.check(text)
             document = yaml.safe_load(text)
         except FileNotFoundError:

@@ -12,6 +12,9 @@ from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
 from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from runner.scenario.model import Step
 
+RECOVERY_S = RECOVERY_HOLD_S + 1
+"""The assumed wait between two steps on a network that recovers at once."""
+
 
 @dataclass(frozen=True)
 class Estimate:
@@ -112,7 +115,7 @@ def _end_of_earlier_steps(plan: Plan, name: str) -> float | None:
 def _longest_recovery_s(plan: Plan, step: Step) -> float:
     """Return the longest ``within`` of the ``after: faults`` expectations, or a healthy network's wait."""
     if step.follows_recovery and plan.scenario.standard:
-        return RECOVERY_HOLD_S + 1
+        return RECOVERY_S
     recoveries = (
         expectation
         for expectation in plan.scenario.expect

@@ -136,7 +136,7 @@ _WHEN_PROGRAMS_RUN = {
     "configuration": "at the start",
     "control": "around each activity",
     "probe": "polled once a second",
-    "question": "at each poll of a node",
+    "query": "at each poll of a node",
     "request": "when a step sends it",
     "rollback": "at the end",
     "workload": "for the workload's requests",
@@ -149,7 +149,7 @@ def _program_lines(plan: Plan, width: int) -> Iterator[str]:
     unique_by_command = {(program.kind, program.runs): program for program in plan.scenario.programs}
     for program in unique_by_command.values():
         if program.kind != "activity":
-            text = f"{program.label} {program.name}: {program.runs}"
+            text = f"{program.kind} {program.name}: {program.runs}"
             when = _WHEN_PROGRAMS_RUN.get(program.kind)
             yield from _wrapped(f"{text}, {when}" if when else text, "  ", width)
 

@@ -11,7 +11,7 @@ from faults.conditions.rejections import Rejection
 from faults.conditions.versions import Version
 from faults.fault import Hit
 from faults.traffic_shaping import Shape
-from runner.networks.drivers import is_created, unable
+from runner.networks.drivers import is_created, unsupported_conditions
 from runner.plan import times
 from runner.plan.changes import active_units, change_times, model_at, surviving_stake
 from runner.plan.membership import healthy_model, participants_at, stake_changes
@@ -173,7 +173,7 @@ def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
         if "rejected" in timeline_step.fault.claims():
             conditions.append((Rejection(), timeline_step.name, timeline_step.line))
     for condition, step, line in conditions:
-        for unsupported_part in unable(plan.scenario.network, condition):
+        for unsupported_part in unsupported_conditions(plan.scenario.network, condition):
             yield PlanProblem(unsupported_part, step, line)
 
 

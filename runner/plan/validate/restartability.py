@@ -33,8 +33,6 @@ def irreplaceable_nodes(plan: Plan) -> Iterator[PlanProblem]:
         if not plan.scenario.network.replaces_nodes:
             text = "'replace' needs nodes that 'deploy' creates from Compose, manifests or a chart: remove it"
             yield PlanProblem(text, step.name, step.line)
-        elif plan.scenario.format == 1:
-            yield PlanProblem("'replace' needs format 2: write seatrial: 2", step.name, step.line)
 
 
 def _down(plan: Plan, occurrence: PlannedOccurrence, at_s: float) -> list[str]:

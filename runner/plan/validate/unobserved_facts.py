@@ -12,8 +12,8 @@ from math import inf
 from typing import Any
 
 from faults.fields import Targets, has_selector
-from runner.judge.observed.builtin_facts import RESOURCE_FACTS, UNITS
-from runner.judge.observed.layers import Layers
+from runner.evidence.observed.builtin_facts import RESOURCE_FACTS, UNITS
+from runner.evidence.observed.layers import Layers
 from runner.networks.description import Network, Observe
 from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths

@@ -1,4 +1,14 @@
-"""Which nodes are behind, on another chain or incomparable at one instant."""
+"""Which nodes are behind, on another chain or incomparable at one instant.
+
+Two nodes are compared at the highest height for which both reported a hash. Equal hashes mean the same chain
+if that height is at most ``lag`` below the lower tip, or if both nodes were at that height in the previous
+sample. Otherwise the result is unknown. A new conflict that a reorg of both nodes would explain counts only
+from its second sample.
+
+Heights at which the nodes' lists of recent blocks differed (``unchained`` in the journal) are compared even
+if the tips are equal. If a node's list has since jumped past a tip on which the nodes differed, the result is
+unknown.
+"""
 
 from __future__ import annotations
 
@@ -7,17 +17,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Literal
 
-from runner.judge.decision import time_alignment
-from runner.judge.findings.evidence import NodeEvidence, Observed
-from runner.judge.findings.share import grouped
-from runner.judge.observed.block_ledger import Ledger
-from runner.judge.observed.fork_detection import Branch, branches
-from runner.judge.observed.hashes import describe_values, short, sides_at
-from runner.judge.observed.snapshot import Point
+from runner.evidence.decision import time_alignment
+from runner.evidence.finality.blocks.block_ledger import Ledger
+from runner.evidence.finality.blocks.fork_detection import Branch, branches
+from runner.evidence.finality.blocks.hashes import describe_values, short, sides_at
+from runner.evidence.finality.blocks.points import Point
+from runner.evidence.findings.evidence import NodeEvidence, Observed
+from runner.evidence.findings.share import grouped
 from runner.records.cause import Cause, observations
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 SLOT_SAMPLES = 12
 """Samples for which an empty slot shows a present fork: verifying the next one takes several queries."""

@@ -11,30 +11,31 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 from pydantic import Field
 
 from faults.bounds import is_point
-from runner.judge.decision import observations, relations, time_alignment
-from runner.judge.decision.lost_finality import Loss, first_loss, suspicions
-from runner.judge.findings.advice import BY_HEIGHT, MAP_POINT, MORE_HEIGHTS
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
-from runner.judge.findings.share import names, parse_share
-from runner.judge.observed.block_ledger import Ledger
-from runner.judge.observed.branches import parallel_runs, rejoined_forks, unlinked_branches
-from runner.judge.observed.hashes import canonical, contrast, describe_values, short, sides_at
-from runner.judge.observed.snapshot import EMPTY, Point
+from runner.evidence.decision import observations, relations, time_alignment
+from runner.evidence.finality.blocks.block_ledger import Ledger
+from runner.evidence.finality.blocks.branches import rejoined_forks
+from runner.evidence.finality.blocks.hashes import canonical, contrast, describe_values, short, sides_at
+from runner.evidence.finality.blocks.points import EMPTY, NO_HASH, Point
+from runner.evidence.finality.rules.conflicts import (
+    Conflicts,
+    HeightOverlap,
+    conflicts_among,
+    first_observed_height,
+)
+from runner.evidence.finality.rules.final_audit import audit_caveats
+from runner.evidence.finality.rules.lost_finality import Loss, first_loss, suspicions
+from runner.evidence.finality.rules.stored_finality import is_resumption
+from runner.evidence.findings.advice import BY_HEIGHT, MAP_POINT, MORE_HEIGHTS
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.evidence.findings.share import names, parse_share
 from runner.predicates.chain.chain_comparison import ChainComparison, Disagreement
-from runner.predicates.chain.stored_finality import lost_only_unstored
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
-    from runner.judge.observed.fact_history import Decrease
-
-Conflicts = dict[int, dict[str, list[str]]]
-"""Height → hash → the nodes that reported it."""
-NO_HASH = "reports {0} without a hash"
-MAX_UNSHARED_HEIGHTS = 5
-"""The maximum number of consecutive heights that a node alone may report without causing a gap."""
+    from runner.evidence.decision.view import View
+    from runner.evidence.observed.fact_history import Decrease
 
 
 def no_points(fact: str) -> Evidence:
@@ -53,22 +54,6 @@ def no_growth(fact: str, ledger: Ledger) -> Gap:
 def _comparison_remedy(view: View, fact: str) -> str:
     """Return the remedy for nodes that reported no common height. Only queries by height are audited."""
     return MORE_HEIGHTS if fact in view.memory.audited else BY_HEIGHT
-
-
-def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
-    """Return a caveat if an ``always`` check rests on blocks that the final audit did not read again."""
-    if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
-        return ()
-    if view.split_at < inf and any(
-        view.memory.layers.of(node).rereads_finality for node in view.roster.members
-    ):
-        return ()  # the audit is still to come
-    reason = (
-        "it needs a query by $height at the end of the run"
-        if view.memory.has_final_audit
-        else "the journal is from an earlier version"
-    )
-    return (f"no final audit of {fact}: {reason}",)
 
 
 class Agree(NodePredicate, name="agree", short="fact"):
@@ -329,7 +314,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         sides = sorted(conflicts[height].items(), key=lambda side: -len(side[1]))
         side_texts = _describe_sides(sides, ledger.reports[height])
         suffix = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
-        first_seen_height = _first_observed_height(conflicts, ledger)
+        first_seen_height = first_observed_height(conflicts, ledger)
         if first_seen_height != height:  # the violation is dated by this one
             suffix += f", first seen at height {first_seen_height}"
         majority_hash, _ = sides[0]
@@ -352,7 +337,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     def conflicts(self, view: View, ledger: Ledger) -> Conflicts:
         """Return the conflicts that count."""
         targets = set(view.targets(self))
-        return _conflicts(ledger, targets, targets.union(relations.counterparts(view, self)))
+        return conflicts_among(ledger, targets, targets.union(relations.counterparts(view, self)))
 
     def excuses(self, loss: Loss, view: View) -> bool:
         """Return whether a loss of final blocks does not count."""
@@ -369,7 +354,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         it reported hashes, and enough of them at heights that other nodes reported too. Any other node is
         reported as a gap.
         """
-        overlap = _HeightOverlap(self.fact, ledger, targets)
+        overlap = HeightOverlap(self.fact, ledger, targets)
         nodes: dict[str, NodeEvidence] = {}
         remedy = ""
         for node in view.ran(self):
@@ -399,92 +384,6 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             distance=0.0,
             unit="heights",
         )
-
-
-class _HeightOverlap:
-    """The extent to which the targets reported blocks of ``fact`` at the same heights."""
-
-    def __init__(self, fact: str, ledger: Ledger, targets: set[str]) -> None:
-        """Find the parts of each target's chain that could not be compared with another target's.
-
-        Hashes can be compared only at a shared height, which is one that at least two targets reported.
-        """
-        self._fact = fact
-        self._last_shared_height, self._unshared_heights = ledger.shared_heights(targets)
-        self._unlinked_branches = unlinked_branches(ledger, targets)
-        """Node → its latest blocks that are not known to be on the highest chain."""
-        self._parallel_ranges = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
-        """Node → the (first, last) height of a range in which it and other nodes had no height in common."""
-        self._top_heights = sorted(
-            max(self._last_shared_height.get(target, 0), *self._unshared_heights.get(target, ()), 0)
-            for target in targets & ledger.latest.keys()
-        )
-        """The greatest height that each target reported, in ascending order."""
-
-    def why_incomparable(self, node: str) -> str | None:
-        """Return why a conflict in this node's blocks could have been missed, or None if there is no reason.
-
-        Hashes can be compared only at a shared height, which is one that another node reported too. A node
-        needs at least one shared height. It also must not have more than ``MAX_UNSHARED_HEIGHTS`` blocks in a
-        row that were not compared.
-        """
-        # Case 1: the node's latest blocks are at heights that no other node reported.
-        several_nodes_reported = len(self._top_heights) > 1
-        if several_nodes_reported:
-            text = f"cannot be compared: it reported no {self._fact} at a height that the others reported"
-            if node not in self._last_shared_height:
-                return text
-            # Being ahead of all others is harmless, so count only up to the second-highest node.
-            highest_shareable = self._top_heights[-2]
-            unshared_count = sum(
-                height <= highest_shareable for height in self._unshared_heights.get(node, ())
-            )
-            if unshared_count > MAX_UNSHARED_HEIGHTS:
-                return f"{text} since height {self._last_shared_height[node]}"
-        # Case 2: the node and the highest chain have both grown since their last common block.
-        branch = self._unlinked_branches.get(node)
-        if branch and min(branch.blocks, branch.rival_blocks) > MAX_UNSHARED_HEIGHTS:
-            return f"shares none of its last {branch.blocks} {self._fact} heights with the highest chain"
-        # Case 3: for a while, the node reported other heights than its peers, such as only the even ones.
-        if node in self._parallel_ranges:
-            first, last = self._parallel_ranges[node]
-            return (
-                f"shares none of its {self._fact} heights from {first} to {last} "
-                "with some of the nodes that passed them"
-            )
-        return None
-
-
-def _conflicts(ledger: Ledger, targets: set[str], among: set[str]) -> Conflicts:
-    """Return height → hash → reporters, for the heights at which the nodes in ``among`` differ.
-
-    At least one of the hashes must come from a target.
-    """
-    conflicts = {}
-    for height in ledger.forked:
-        by_hash = {
-            digest: [node for node in reporters if node in among]
-            for digest, reporters in ledger.rivals(height).items()
-        }
-        by_hash = {digest: nodes for digest, nodes in by_hash.items() if nodes}
-        if len(by_hash) > 1 and any(not targets.isdisjoint(nodes) for nodes in by_hash.values()):
-            conflicts[height] = by_hash
-    return conflicts
-
-
-def _first_observed_height(conflicts: Mapping[int, Mapping[str, list[str]]], ledger: Ledger) -> int:
-    """Return the height of the conflict that was observed first; the lowest height wins a tie.
-
-    ``conflicts`` maps height → hash → the nodes that reported it.
-    """
-    return min(
-        conflicts, key=lambda height: (_observed_at(conflicts[height], ledger.reports[height]), height)
-    )
-
-
-def _observed_at(sides: Mapping[str, list[str]], times: Mapping[str, Mapping[str, float]]) -> float:
-    """Return the time at which a second hash was reported for a height."""
-    return sorted(min(times[digest][node] for node in nodes) for digest, nodes in sides.items())[1]
 
 
 def _describe_sides(
@@ -597,27 +496,9 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
 
     def _rollback(self, view: View, decrease: Decrease) -> str:
         """Describe a decrease, unless it is excused."""
-        if self._is_resumption(view, decrease):
+        if is_resumption(view, self.fact, decrease):
             return ""
         return f"{self.fact} {decrease.text} at {view.at(decrease.t)}"
-
-    def _is_resumption(self, view: View, decrease: Decrease) -> bool:
-        """Return whether a decrease is harmless, because a restarted node resumed from its stored state.
-
-        A beacon node reports a finalized block before it writes the block to disk. After a restart, it may
-        therefore go back to the last block that it stored. This excuses a decrease only if the node restarted
-        between its previous report and the decrease. It never excuses a replaced block.
-        """
-        series = view.memory.series(self.fact).get(decrease.node)
-        if decrease.is_replacement or series is None:
-            return False
-        earlier_times = (
-            t
-            for t, value in zip(series.times, series.values, strict=True)
-            if t < decrease.t and value is not None
-        )
-        previous_value_at = max(earlier_times, default=decrease.t)
-        return lost_only_unstored(view, self.fact, decrease.node, since=previous_value_at, t=decrease.t)
 
 
 class FreshFinal(NodePredicate, name="fresh_final"):

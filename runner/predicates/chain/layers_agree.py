@@ -1,4 +1,8 @@
-"""The ``layers_agree`` predicate: a participant's execution client follows its beacon node."""
+"""The ``layers_agree`` predicate: a participant's execution client follows its beacon node.
+
+If the blocks between two clients' polls were not observed, it is violated only if one client kept its head
+while the other passed more than ``lag`` + 1 blocks. Otherwise it is unknown.
+"""
 
 from __future__ import annotations
 
@@ -8,16 +12,16 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 from pydantic import Field
 
-from runner.judge.decision import observations
-from runner.judge.decision.layer_split import worst
-from runner.judge.decision.time_alignment import current_from, polled_at
-from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed
-from runner.judge.observed.hashes import canonical
+from runner.evidence.decision import observations
+from runner.evidence.decision.layer_split import worst
+from runner.evidence.decision.time_alignment import current_from, polled_at
+from runner.evidence.finality.blocks.hashes import canonical
+from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.chain.slot_chain import HEAD, PARENT, Block, SlotChains
 from runner.predicates.node_predicate import NodePredicate
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 BEACON_PARENT = "beacon_parent"
 REMEDY = f"declare 'participants', with clients that report {PARENT} and {BEACON_PARENT}"

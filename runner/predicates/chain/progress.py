@@ -1,4 +1,25 @@
-"""Predicates on whether a fact rises. The block interval is learned from the network, or declared."""
+"""Predicates on whether a fact rises. The block interval is learned from the network, or declared.
+
+The resolution is the stall time. For ``progress`` in ``during``, it is twice that plus a longer ``every``.
+With ``rate``, it is one block, over three stall times or the time that three blocks take at that rate.
+
+- In ``during``, only rises after the fault took effect count. No rise for the stall time is a violation. A
+  single rise does not pass if it preceded the window, or was followed by a pause as long as the stall time:
+  the result is unknown until the pause exceeds the resolution. A halt is measured across flaps.
+- In ``after``, only rises after the fault's end count, and the value must rise again at least 1.5 intervals
+  after the hold began. ``rate`` is measured from the first rise for at least the stall time, which is not
+  recovery time. A node that replays old blocks has not recovered.
+- Where no deadline applies, a restarted node cannot fail for the stall time, and counts once it has risen
+  twice. If a ``share`` depends on it meanwhile, it is too early to decide. From its second stop without a
+  rise, only its running time counts, against the stall time plus the time stopped (at most twice the stall
+  time).
+- If the whole network replays, it has the time to catch up, and then the usual pause. With a ``share`` other
+  than ``all``, nodes that only catch up with a halted chain do not count.
+- After a restart near its end, the run continues until the node has risen for 1.5 intervals, or its allowed
+  pause is over.
+
+A single outlier does not set a node's former highest value.
+"""
 
 from __future__ import annotations
 
@@ -11,16 +32,16 @@ from typing import TYPE_CHECKING, Annotated, ClassVar, NamedTuple, Self
 from pydantic import Field, model_validator
 
 from faults.fields import DurationField, problem
-from runner.judge.decision import duties, observations
-from runner.judge.decision.counters import counters, is_position, new_values, reports_of_old_blocks
-from runner.judge.decision.time_alignment import current_from, max_age_s, precision_s, settling_s
-from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed, observed
-from runner.judge.findings.share import PercentField, names, parse_share
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.block_interval import INTERVALS, KEPT, SPREADS
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.time_series import COUNTER_SUFFIX
-from runner.judge.observed.visibility import resolution_s
+from runner.evidence.decision import duties, observations
+from runner.evidence.decision.counters import counters, is_position, new_values, reports_of_old_blocks
+from runner.evidence.decision.time_alignment import current_from, max_age_s, precision_s, settling_s
+from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence, Observed, observed
+from runner.evidence.findings.share import PercentField, names, parse_share
+from runner.evidence.findings.spans import Spans
+from runner.evidence.observed.block_interval import INTERVALS, KEPT, SPREADS
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.time_series import COUNTER_SUFFIX
+from runner.evidence.observed.visibility import resolution_s
 from runner.predicates.chain import slot_timing
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.predicate import RequiredRise
@@ -29,8 +50,8 @@ from runner.records.progress_limit import ProgressLimit
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from runner.judge.decision.view import View
-    from runner.judge.observed.time_series import Series
+    from runner.evidence.decision.view import View
+    from runner.evidence.observed.time_series import Series
 
 MIN_STALL_S = 3.0
 DUE = 1.5

@@ -1,4 +1,9 @@
-"""Predicates on block proposals, for chains that are scheduled in time slots."""
+"""Predicates on block proposals, for chains that are scheduled in time slots.
+
+Slots count as missed only up to a node's last poll. If heights count blocks, a slot is empty once the heights
+fall 0.75 slots further behind the clock, and the next block confirms it. A window that closes before the
+confirmation is unknown if that slot would exceed the limit.
+"""
 
 from __future__ import annotations
 
@@ -14,17 +19,17 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 from pydantic import BeforeValidator, Field, WithJsonSchema
 
 from faults.fields import NUMBER, DurationField, format_value, problem
-from runner.judge.decision import duties, observations
-from runner.judge.decision.time_alignment import polled_at
-from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.layers import SLOT
-from runner.judge.observed.visibility import resolution_s
+from runner.evidence.decision import duties, observations
+from runner.evidence.decision.time_alignment import polled_at
+from runner.evidence.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.layers import SLOT
+from runner.evidence.observed.visibility import resolution_s
 from runner.predicates.chain.slot_chain import HEAD, LATE, PARENT, PROPOSER, Period, SlotChains
 from runner.predicates.node_predicate import NodePredicate
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 VALIDATORS = "validators"
 NO_SLOT = Gap("the length of a slot is not known", "declare it in the network: 'units: {slot: 12s}'")

@@ -10,13 +10,13 @@ from itertools import accumulate, chain
 from math import ceil, floor, inf
 from typing import NamedTuple
 
-from runner.judge.decision import time_alignment
-from runner.judge.decision.time_alignment import polled_at
-from runner.judge.observed.block_ledger import Ledger
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.layers import SLOT
-from runner.judge.observed.snapshot import EMPTY, Point
-from runner.judge.observed.time_series import Series, Value
+from runner.evidence.decision import time_alignment
+from runner.evidence.decision.time_alignment import polled_at
+from runner.evidence.finality.blocks.block_ledger import Ledger
+from runner.evidence.finality.blocks.points import EMPTY, Point
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.layers import SLOT
+from runner.evidence.observed.time_series import Series, Value
 
 HEAD, PARENT, PROPOSER = "head", "parent", "proposer"
 LATE = 0.75

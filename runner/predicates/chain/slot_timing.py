@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from math import ceil, log
 from typing import TYPE_CHECKING
 
-from runner.judge.observed import graph_algorithms
-from runner.judge.observed.layers import EPOCH
+from runner.evidence.observed import graph_algorithms
+from runner.evidence.observed.layers import EPOCH
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 STALL_EPOCHS = 2
 """A count of epochs rises at each epoch's boundary, however many slots are missed, so this proves a stall."""

@@ -11,19 +11,19 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, ClassVar
 
 from faults.fields import SetField, Targets
-from runner.judge.decision import duties, relations
-from runner.judge.decision.baselines import graph_baseline
-from runner.judge.findings import advice
-from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
-from runner.judge.findings.share import PercentField, names, parse_share
-from runner.judge.observed import graph_algorithms
-from runner.judge.observed.snapshot import GraphBaseline
+from runner.evidence.decision import duties, relations
+from runner.evidence.decision.baselines import graph_baseline
+from runner.evidence.findings import advice
+from runner.evidence.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.evidence.findings.share import PercentField, names, parse_share
+from runner.evidence.observed import graph_algorithms
+from runner.evidence.observed.snapshot import GraphBaseline
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.connections.reported import at_both_ends, current_graph, graph_needs, within_coverage
 from runner.predicates.node_predicate import NodePredicate
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 Graph = str
 

@@ -1,4 +1,8 @@
-"""Coverage of reported graphs: a missing peer list is unknown, never empty."""
+"""Coverage of reported graphs: a missing peer list is unknown, never empty.
+
+If all known lists are mutual, a missing list is assumed to be mutual too, so that one unresponsive node does
+not hide a split.
+"""
 
 from __future__ import annotations
 
@@ -6,17 +10,17 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from runner.judge.decision import observations, time_alignment
-from runner.judge.decision.baselines import graph_baseline
-from runner.judge.decision.duties import when_connections_were_read
-from runner.judge.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
-from runner.judge.findings.share import names
-from runner.judge.observed.graph_algorithms import Edges
-from runner.judge.observed.snapshot import ReportedGraph
+from runner.evidence.decision import observations, time_alignment
+from runner.evidence.decision.baselines import graph_baseline
+from runner.evidence.decision.duties import when_connections_were_read
+from runner.evidence.findings.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.evidence.findings.share import names
+from runner.evidence.observed.graph_algorithms import Edges
+from runner.evidence.observed.snapshot import ReportedGraph
 from runner.observers.peer_lists import OBSERVED_GRAPHS, list_fact
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 REMEDY = "check 'graphs' and 'id' in 'observe' for every node, or mark non-peers with 'helper: true'"
 UNATTRIBUTED = (

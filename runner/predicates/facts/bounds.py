@@ -1,4 +1,8 @@
-"""Bounds (``fact op value``) on a node's reported or computed facts, or on the whole graph."""
+"""Bounds (``fact op value``) on a node's reported or computed facts, or on the whole graph.
+
+Sizes, rates and hexadecimal numbers are compared as numbers, and text is ordered like versions. A value of
+another type or unit than its bound is unknown, or an error in ``seatrial check`` if the scenario shows it.
+"""
 
 from __future__ import annotations
 
@@ -10,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 
 from faults.bounds import format_amount, threshold
 from faults.fields import Bound, Relative, Targets
-from runner.judge.decision import relations
-from runner.judge.decision.baselines import belongs_to_baseline, graph_baseline
-from runner.judge.decision.counters import is_position
-from runner.judge.findings.evidence import (
+from runner.evidence.decision import relations
+from runner.evidence.decision.baselines import belongs_to_baseline, graph_baseline
+from runner.evidence.decision.counters import is_position
+from runner.evidence.findings.evidence import (
     Coverage,
     Evidence,
     Excess,
@@ -23,10 +27,10 @@ from runner.judge.findings.evidence import (
     Observed,
     joined,
 )
-from runner.judge.findings.share import names, parse_share
-from runner.judge.observed import graph_algorithms
-from runner.judge.observed.builtin_facts import RESOURCE_FACTS
-from runner.judge.observed.time_series import COUNTER_SUFFIX
+from runner.evidence.findings.share import names, parse_share
+from runner.evidence.observed import graph_algorithms
+from runner.evidence.observed.builtin_facts import RESOURCE_FACTS
+from runner.evidence.observed.time_series import COUNTER_SUFFIX
 from runner.predicates.connections.graph import (
     GRAPH_UNOBSERVED,
     adjacency,
@@ -51,7 +55,7 @@ from runner.predicates.facts.node_bounds import (
 from runner.predicates.facts.own_connections import PER_CONNECTION, extra_connections
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 BY = {"reach": "by reachability", "overlay": "by live connections", "sockets": "by open connections"}
 """The description of each graph in messages about components."""

@@ -1,4 +1,16 @@
-"""Comparison of one node's reported or computed facts with a bound."""
+"""Comparison of one node's reported or computed facts with a bound.
+
+- ``lag`` is only a lower bound while another running node is unobserved.
+- ``fork_depth`` has a resolution of ten samples, plus three times a longer ``every``. An older block counts
+  as a possible fork until a common block links it to the highest chain.
+- ``reorg_depth`` is unknown if a node adds more blocks between two polls than its response lists, unless a
+  ``$height`` query fetches them. It is also unknown while a restarted node stays below its former tip, and no
+  old block shows whether it replays or replaces its chain.
+- ``memory``, ``open_files`` and ``threads`` have a resolution of one sample, or up to three on a host with
+  over 35 nodes, and of 1% of memory. Memory is ``RssAnon``, ``RssShmem`` and ``VmSwap``, so pages that a
+  node's processes share count once for each. Seatrial's own programs are left out, and for 2 s so is a
+  process that the node did not start, such as a health check.
+"""
 
 from __future__ import annotations
 
@@ -18,18 +30,18 @@ from faults.bounds import (
     threshold,
 )
 from faults.fields import Bound, Relative
-from runner.judge.decision.counters import hidden_count, restart_count
-from runner.judge.decision.observations import is_measured
-from runner.judge.decision.time_alignment import polled_at
-from runner.judge.findings.evidence import NodeEvidence, Observed
-from runner.judge.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
-from runner.judge.observed.reorgs import Depth, deepest
-from runner.judge.observed.snapshot import NodeView
-from runner.judge.observed.time_series import COUNTER_SUFFIX
+from runner.evidence.decision.counters import hidden_count, restart_count
+from runner.evidence.decision.observations import is_measured
+from runner.evidence.decision.time_alignment import polled_at
+from runner.evidence.finality.blocks.depth import Depth, deepest
+from runner.evidence.findings.evidence import NodeEvidence, Observed
+from runner.evidence.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
+from runner.evidence.observed.snapshot import NodeView
+from runner.evidence.observed.time_series import COUNTER_SUFFIX
 from runner.predicates.facts import relative_bounds
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 DEPTHS = ("fork_depth", "reorg_depth")
 COMPUTED_FACTS = ("degree", "lag", "finality_age", FINALITY_LAG, *DEPTHS, "restarts")

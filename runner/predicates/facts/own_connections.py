@@ -1,10 +1,14 @@
-"""The files and threads that a node may hold only for the workloads' connections."""
+"""The files and threads that a node may hold only for the workloads' connections.
+
+A bound allows one more for each additional request in flight. A window that ends while a node needs this
+allowance is unknown.
+"""
 
 from __future__ import annotations
 
 from itertools import accumulate
 
-from runner.judge.decision.view import View
+from runner.evidence.decision.view import View
 from runner.workload.history import ACKNOWLEDGED, UNKNOWN, UNRECORDED, Stream
 
 PER_CONNECTION = ("open_files", "threads")

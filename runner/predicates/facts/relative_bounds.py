@@ -1,4 +1,23 @@
-"""Baselines for bounds such as ``memory <= 150% of before``: the values before the first fault."""
+"""Baselines for bounds such as ``memory <= 150% of before``: the values before the first fault.
+
+The baseline is the median of the default ``hold`` before the first fault, and of at least three polls if
+there were as many. The exceptions are:
+
+- If the fact only rose for two holds, and its last rise is at most three times an earlier one, the baseline
+  is the last value.
+- If the median is only one of large peaks that are shorter than a hold, it is the level between them. The
+  same goes for the median of two holds, which is the usual level of a fluctuating fact.
+- If the fact passed the baseline twice towards the limit since the steady state's hold began (in at most 60
+  samples), the second-highest peak replaces it, until a peak lasts for two holds and twice as long as the
+  earlier ones.
+
+A ``_total`` continues across restarts. If it never fell, an equal or higher value after a restart is read
+both as a reset and as none. A value that stays at 0 is 100% of before.
+
+An expectation is not checked before the first fault. A trigger, and a run without faults, compare with the
+steady state. In ``after``, ``--brief`` and Chaos Toolkit probes wait for the whole window, because a leak
+meets the bound at first. A value that is still rising then is a caveat.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +29,14 @@ from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from faults.bounds import Incomparable, absolute, as_number
 from faults.fields import Bound, Relative
-from runner.judge.decision import duties
-from runner.judge.decision.counters import PACE_FACTOR, is_position
-from runner.judge.decision.time_alignment import polled_at, polls_before
-from runner.judge.findings.evidence import Excess, Gap, NodeEvidence, Observed
+from runner.evidence.decision import duties
+from runner.evidence.decision.counters import PACE_FACTOR, is_position
+from runner.evidence.decision.time_alignment import polled_at, polls_before
+from runner.evidence.findings.evidence import Excess, Gap, NodeEvidence, Observed
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
-    from runner.judge.observed.snapshot import Snapshot
+    from runner.evidence.decision.view import View
+    from runner.evidence.observed.snapshot import Snapshot
 
 MIN_READINGS = 3
 """The fewest readings that are robust to one outlier."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from runner.judge.decision.value_changes import ValueChanges
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
+from runner.evidence.decision.value_changes import ValueChanges
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Evidence, NodeEvidence, Observed
 from runner.predicates.node_predicate import FactField, NodePredicate
 
 

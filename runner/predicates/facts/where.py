@@ -7,12 +7,12 @@ from dataclasses import replace
 from itertools import combinations
 
 from faults.fields import Bound, Targets
-from runner.judge.decision import observations
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Observed
-from runner.judge.findings.share import names, parse_share
+from runner.evidence.decision import observations
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Observed
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.share import names, parse_share
 from runner.predicates.facts.node_bounds import examine_fact
-from runner.predicates.predicate import Answer, Finding
 
 MAX_UNCERTAIN = 6
 """With more uncertain nodes than this, their combinations are not tried."""

@@ -10,10 +10,10 @@ from typing import Annotated, Any, ClassVar, Self
 from pydantic import BeforeValidator, Field, model_validator
 
 from faults.fields import problem
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
-from runner.judge.findings.share import ShareField, names
-from runner.judge.observed.log_index import Line, Loss
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
+from runner.evidence.findings.share import ShareField, names
+from runner.evidence.observed.log_index import Line, Loss
 from runner.predicates.node_predicate import NodePredicate
 
 REPORT_LAG_S = 2.5
@@ -51,6 +51,10 @@ class Log(NodePredicate, name="log", short="text"):
 
     The default is ``share: any``, so ``not`` means that no target logged such a line. Colour codes are
     ignored. In ``during``, lines count from the start of the fault, regardless of ``within``.
+
+    ``always`` ignores the lines from before the steady state. A line is dated by its arrival in the log, so
+    buffered lines are late. The result is unknown if no line matches but a log was unreadable. Rotated logs
+    are followed; with ``copytruncate``, that needs an uncompressed copy beside the log.
     """
 
     awaits_witness = True

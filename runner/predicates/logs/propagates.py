@@ -11,13 +11,13 @@ from typing import Annotated, Self
 from pydantic import BeforeValidator, Field, model_validator
 
 from faults.fields import Duration, DurationField, problem
-from runner.judge.decision import duties
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Gap
-from runner.judge.findings.share import ShareField, names, parse_share
-from runner.judge.observed.arrivals import ID_PATTERN_PREFIX, Message
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.log_index import LINE_DATING_S
+from runner.evidence.decision import duties
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap
+from runner.evidence.findings.share import ShareField, names, parse_share
+from runner.evidence.observed.arrivals import ID_PATTERN_PREFIX, Message
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.log_index import LINE_DATING_S
 from runner.predicates.logs.log import log_gap, regular_expression
 from runner.predicates.node_predicate import NodePredicate
 

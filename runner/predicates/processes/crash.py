@@ -7,15 +7,15 @@ from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
 from faults.fields import DurationField
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
-from runner.judge.findings.spans import NEVER, Spans
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.evidence.findings.spans import NEVER, Spans
 from runner.predicates.node_predicate import NodePredicate
 from runner.records.cause import Cause
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
-    from runner.judge.observed.process_index import Crash
-    from runner.judge.observed.stops import Stop
+    from runner.evidence.decision.view import View
+    from runner.evidence.observed.process_index import Crash
+    from runner.evidence.observed.stops import Stop
 
 _OLD_JOURNAL = "this journal records only main processes, so a crash under a wrapper script would not show"
 _UNDER_WRAPPER = "start the node's program with 'exec', and have long-running helpers exit with code 0"
@@ -33,6 +33,11 @@ class NoCrash(NodePredicate, name="no_crash"):
     This includes a program under a wrapper script, but not the script's short-lived helpers. A graceful stop
     is a crash if it ends in a fatal signal, a panic, or a code that the group's ``stop.clean_codes`` omits.
     In format 2, those codes default to 0 and the code of the stop signal.
+
+    Under a script without ``exec``, the check can miss a child that lives for less than 0.5 s and, before
+    Linux 6.15, a worker's fatal signal. Up to three children may exit with code 0 before the node is ready.
+    The result is unknown if Docker or systemd restarted a node, and their records neither prove nor exclude a
+    crash.
     """
 
     detects_defect = "crash"

@@ -5,12 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from faults.fields import has_selector
-from runner.judge.decision import duties
-from runner.judge.findings.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.evidence.decision import duties
+from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 
 class Up(NodePredicate, name="up"):

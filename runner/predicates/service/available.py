@@ -7,14 +7,14 @@ from dataclasses import replace
 from math import inf, nextafter
 
 from faults.fields import DurationField
-from runner.judge.decision.view import View
-from runner.judge.findings import advice
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, Needs
-from runner.judge.findings.share import names
-from runner.judge.findings.spans import Span, Spans
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.quorum_period import FaultQuorum, QuorumPeriod
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.decision.view import View
+from runner.evidence.findings import advice
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap, Needs
+from runner.evidence.findings.share import names
+from runner.evidence.findings.spans import Span, Spans
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.quorum_period import FaultQuorum, QuorumPeriod
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.node_predicate import FactField
 from runner.predicates.predicate import Predicate
 from runner.predicates.service.outage_timer import able_since, able_times, last_work, periods_since
@@ -53,6 +53,11 @@ class Available(Predicate, name="available", short="within"):
     The result is unknown if an outage occurs while link, clock or resource faults impair every quorum, or
     while the quorum needs a node that lags behind. It is also unknown if no requests are sent to the
     quorum or a helper in front of it, or if ``fact`` is not observed there.
+
+    An outage that no period was long enough to show as a violation is unknown too: one at the end of a
+    ``during`` window shorter than ``within``; one that adds up to ``within`` in a roll, or lasts twice as
+    long while the faults keep changing; and, in ``always``, one at the end of every fault of some kind, if no
+    fault left a quorum for longer than ``within``.
     """
 
     detects_defect = "outage"

@@ -1,4 +1,12 @@
-"""The predicate that checks a register workload's history for linearizability."""
+"""The predicate that checks a register workload's history for linearizability.
+
+An operation takes effect before its response if it is acknowledged, or is a read that finds no value. It
+never does after a failed comparison, or without a connection. After any other failure, including a timeout or
+another 4xx status, it may take effect at any later time, or never.
+
+On one host, the order of operations is exact. With several, each interval is widened by its host's measured
+clock error, which therefore cannot cause a violation. The verdict states the error.
+"""
 
 from __future__ import annotations
 
@@ -10,11 +18,12 @@ from math import inf
 from typing import ClassVar
 
 from faults.agent.workload.register_operations import OK, READ, origin
-from runner.judge.decision import after_fault, read_duty
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
-from runner.judge.findings.share import names
-from runner.judge.observed.visibility import RESOLUTION_S, Span
+from runner.evidence.decision import after_fault, read_duty
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
+from runner.evidence.findings.share import names
+from runner.evidence.findings.spans import Span
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.service import workload_coverage as rules
 from runner.predicates.service.workload import WorkloadPredicate
 from runner.records.cause import Cause

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from itertools import pairwise
 from math import ceil, inf, nextafter
 
-from runner.judge.decision import duties
-from runner.judge.decision.view import View
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.quorum_period import QuorumPeriod
+from runner.evidence.decision import duties
+from runner.evidence.decision.view import View
+from runner.evidence.findings.spans import Spans
+from runner.evidence.observed.quorum_period import QuorumPeriod
 from runner.predicates.service.quorum_work import Work
 
 

@@ -1,18 +1,24 @@
-"""The work that ``available`` requires of a quorum: acknowledgements, and new values of a fact."""
+"""The work that ``available`` requires of a quorum: acknowledgements, and new values of a fact.
+
+Its resolution is ``within``, plus up to two polls of the fact. Stake is counted by participant, and after
+membership changes. A node is not healthy while an admin request to it is in progress, and nothing is required
+during a Chaos Toolkit activity. While the timer waits for a node that is starting or catching up, the run
+continues until the quorum has worked or its time is up.
+"""
 
 from __future__ import annotations
 
 from math import ceil, inf
 
 from faults.fields import Targets
-from runner.judge.decision import duties, layer_split, time_alignment
-from runner.judge.decision.counters import new_values
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Gap, Needs
-from runner.judge.findings.share import names
-from runner.judge.findings.spans import Spans
-from runner.judge.observed.block_interval import INTERVALS
-from runner.judge.observed.quorum_period import QuorumPeriod
+from runner.evidence.decision import duties, layer_split, time_alignment
+from runner.evidence.decision.counters import new_values
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Gap, Needs
+from runner.evidence.findings.share import names
+from runner.evidence.findings.spans import Spans
+from runner.evidence.observed.block_interval import INTERVALS
+from runner.evidence.observed.quorum_period import QuorumPeriod
 from runner.predicates.chain.progress import rise
 from runner.predicates.service.serves import SILENT_S, evaluation_time
 from runner.predicates.service.workload_coverage import CHECK_AGENT, sending_remedy, unacknowledged_remedy

@@ -7,14 +7,15 @@ from itertools import pairwise
 from math import ceil, inf
 from typing import TYPE_CHECKING
 
-from runner.judge.decision import after_fault, read_duty
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
-from runner.judge.observed.visibility import RESOLUTION_S, Span
+from runner.evidence.decision import after_fault, read_duty
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
+from runner.evidence.findings.spans import Span
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.service.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
 from runner.workload.history import RELAY_S
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
     from runner.workload.history import WorkloadHistory
     from runner.workload.lookups import StaleRead
 

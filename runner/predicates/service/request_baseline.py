@@ -1,4 +1,10 @@
-"""The outcomes of a workload's requests before the first fault, with which ``serves`` compares later ones."""
+"""The outcomes of a workload's requests before the first fault, with which ``serves`` compares later ones.
+
+The baseline is at most the last minute before the fault, without the requests then in flight, and without
+periods in which CPU pressure was above 50%. If too little remains, ``serves`` must hold against a
+conservative latency. That is the highest of three values: the median minus ``CPU_WAIT_MS`` and the load
+generator's lateness, the latency of the fastest 1% of requests, and the median wait for a block.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +14,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from math import floor
 
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.service import slow_spells
 from runner.predicates.service.workload import MIN_REQUESTS, recent_s
 from runner.workload.history import (

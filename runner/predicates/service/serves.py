@@ -1,4 +1,17 @@
-"""The predicate that compares a workload's success rate and latency with those before the faults."""
+"""The predicate that compares a workload's success rate and latency with those before the faults.
+
+For a deadline, its resolution is one request to each target. In ``after``, a recovery is dated by the request
+that follows the last failed or slow one. If it began by the deadline, and no node has failed again in the
+averaged period, the result is pending until the average passes, and unknown if the window closes first. The
+average shows new failures late, so the hold counts from its first pass, and may outlast the window.
+
+A failure is known only up to the last failed request. From the deadline on, a failing average is therefore
+pending while the requests since the deadline pass, however few. With one workload, only the nodes at which
+requests fail or are slow are blamed.
+
+With ``each``, the leader may change inside the averaged period, so each round of requests is paired with the
+baselines by itself. A single node's ``percentile`` restarts after an outage that filled the averaged period.
+"""
 
 from __future__ import annotations
 
@@ -21,13 +34,13 @@ from faults.fields import (
     parse_duration,
     problem,
 )
-from runner.judge.decision import duties
-from runner.judge.decision.targets import refuse_pick
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Excess, Gap, NodeEvidence, Observed, joined
-from runner.judge.findings.logic import longest
-from runner.judge.findings.share import PercentField, names
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.decision import duties
+from runner.evidence.decision.targets import refuse_pick
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Excess, Gap, NodeEvidence, Observed, joined
+from runner.evidence.findings.logic import longest
+from runner.evidence.findings.share import PercentField, names
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.service import slow_spells
 from runner.predicates.service.latency_tail import TAIL_REQUESTS, Tail, fewest_requests
 from runner.predicates.service.request_baseline import (

@@ -1,4 +1,10 @@
-"""Spells of slow requests: those that a healthy network shows too, and those that an average hides."""
+"""Spells of slow requests: those that a healthy network shows too, and those that an average hides.
+
+At a low rate, a slowdown may not move the median. Three or more slow requests in a row, at most targets and
+over more than 2 s, therefore violate ``during`` and ``always``, unless the baseline gives that a probability
+of 1 in 1000. A window that ends with too many slow requests for its ``percentile``, but too few for a
+violation, is unknown.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +13,7 @@ from itertools import dropwhile, groupby, takewhile
 from statistics import median_low
 from typing import NamedTuple
 
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.workload.history import ACKNOWLEDGED, Stream, latency_ms
 
 MAX_REQUESTS_PER_S = 50

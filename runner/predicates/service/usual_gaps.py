@@ -1,13 +1,18 @@
-"""The waits between blocks that a relative ``latency`` allows, because the healthy network has them too."""
+"""The waits between blocks that a relative ``latency`` allows, because the healthy network has them too.
+
+The bound's factor also applies to the baseline's worst gap: the median may be that much higher than in the
+gap, for that much longer, and for half of the time. If requests wait for irregular blocks, the stall time of
+``height`` is allowed too.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Excess, Gap
-from runner.judge.observed.block_interval import INTERVALS
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Excess, Gap
+from runner.evidence.observed.block_interval import INTERVALS
 from runner.predicates.chain.progress import Progress
 from runner.predicates.service import slow_spells
 from runner.predicates.service.slow_spells import MIN_SPELL, Request

@@ -1,4 +1,12 @@
-"""Predicates on a workload's writes: durability, duplicates, inclusion time and stale reads."""
+"""Predicates on a workload's writes: durability, duplicates, inclusion time and stale reads.
+
+An acknowledged write may need time to appear in a block. A write that is missing from a node's chain is
+therefore pending, not lost, until that chain has advanced by twice the median inclusion delay plus two
+heights. This does not apply if the node had the write before, or if another node has had it for all of
+``find.within``.
+
+A read-after-write check is dated by the acknowledgement of the write that it reads.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +18,8 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 from pydantic import Field
 
 from faults.fields import Duration, DurationField
-from runner.judge.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
-from runner.judge.findings.share import PercentField, names
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
+from runner.evidence.findings.share import PercentField, names
 from runner.predicates.predicate import Predicate
 from runner.predicates.service import workload_coverage as rules
 from runner.predicates.service.read_coverage import read_coverage, stale_reads, unread_since_fault
@@ -29,7 +37,7 @@ from runner.workload.losses import (
 from runner.workload.read_back import Inclusion
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
     from runner.workload.history import WorkloadHistory
     from runner.workload.read_back import MissingWrites, WritesByStream
 

@@ -9,15 +9,15 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from runner.judge.decision.standstill import standstill
-from runner.judge.findings.evidence import Coverage, Evidence, Gap
-from runner.judge.findings.share import names
-from runner.judge.observed.visibility import Span
+from runner.evidence.decision.standstill import standstill
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap
+from runner.evidence.findings.share import names
+from runner.evidence.findings.spans import Span
 from runner.workload.history import UNRECORDED, WorkloadHistory
 from runner.workload.losses import missing
 
 if TYPE_CHECKING:
-    from runner.judge.decision.view import View
+    from runner.evidence.decision.view import View
 
 SHORTEST_FAULT_S = 1.0
 """A shorter fault needs no requests."""

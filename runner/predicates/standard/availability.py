@@ -7,12 +7,12 @@ from dataclasses import replace
 from math import inf
 
 from faults.fields import DurationField
-from runner.judge.decision import duties
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Gap
-from runner.judge.findings.spans import NEVER, Span
-from runner.judge.observed.quorum_period import QuorumPeriod
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.decision import duties
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Gap
+from runner.evidence.findings.spans import NEVER, Span
+from runner.evidence.observed.quorum_period import QuorumPeriod
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.service.available import Available, present_quorum
 from runner.predicates.service.outage_timer import able_since, able_times, last_work
 from runner.predicates.service.quorum_work import IN_FLIGHT_S, Work, required_work

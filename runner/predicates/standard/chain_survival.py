@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from faults.fields import DurationField
-from runner.judge.decision.blackouts import blackouts, is_steady
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
+from runner.evidence.decision.view import View
+from runner.evidence.finality.rules.blackouts import blackouts, is_steady
+from runner.evidence.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.predicate import Predicate
 from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked

@@ -7,10 +7,10 @@ from math import inf
 
 from faults.agent.workload.evm.contract import GAS_USED, LOGS, STATUS, UNSUPPORTED
 from faults.agent.workload.evm.operations import DEPLOYMENT
-from runner.judge.decision import duties
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
-from runner.judge.findings.share import names
+from runner.evidence.decision import duties
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
+from runner.evidence.findings.share import names
 from runner.predicates.predicate import Predicate
 from runner.records.cause import Cause, Observation
 from runner.records.standard_checks import NotChecked

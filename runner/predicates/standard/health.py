@@ -7,10 +7,10 @@ from functools import cache
 from itertools import takewhile
 from typing import Any
 
-from runner.judge.decision import duties
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Evidence, NodeEvidence, Observed
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.decision import duties
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Evidence, NodeEvidence, Observed
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.node_predicate import FactField, NodePredicate
 
 _WELL = re.compile(

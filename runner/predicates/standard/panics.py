@@ -1,4 +1,9 @@
-"""The standard form of ``no_crash``, which also reads the logs."""
+"""The standard form of ``no_crash``, which also reads the logs.
+
+The patterns are in ``faults.agent.logs.crash_reports``. The agent leaves out quotes and allowed
+lines, so that no summary of a flood hides a crash. To add a form of report, add a real program's output to
+``tests/agent/logs/crash_reports.jsonl``.
+"""
 
 from __future__ import annotations
 
@@ -7,12 +12,12 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from math import inf
 
-from faults.agent.monitor.logs.crash_reports import EXPRESSIONS
-from runner.judge.decision import panics
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Evidence, Gap, Observed
-from runner.judge.findings.share import names
-from runner.judge.observed.log_index import THREAD
+from faults.agent.logs.crash_reports import EXPRESSIONS
+from runner.evidence.decision import panics
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Evidence, Gap, Observed
+from runner.evidence.findings.share import names
+from runner.evidence.observed.log_index import THREAD
 from runner.predicates.logs.log import log_gap
 from runner.predicates.processes.crash import NoCrash
 from runner.records.cause import Cause

@@ -7,11 +7,11 @@ from dataclasses import replace
 from math import inf, prod
 
 from faults.fields import DurationField
-from runner.judge.decision import duties
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Needs
-from runner.judge.findings.share import names
-from runner.judge.observed.proposals import Proposal, unbroken_turns
+from runner.evidence.decision import duties
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Needs
+from runner.evidence.findings.share import names
+from runner.evidence.observed.proposals import Proposal, unbroken_turns
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from math import ceil
 
-from runner.judge.decision import time_alignment
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Evidence, Gap, NodeEvidence, Observed
-from runner.judge.findings.share import names
-from runner.judge.observed.snapshot import Point
-from runner.judge.observed.visibility import RESOLUTION_S
+from runner.evidence.decision import time_alignment
+from runner.evidence.decision.view import View
+from runner.evidence.finality.blocks.points import Point
+from runner.evidence.findings.evidence import Evidence, Gap, NodeEvidence, Observed
+from runner.evidence.findings.share import names
+from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.chain.chain_comparison import Disagreement
 from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.processes.up import Up

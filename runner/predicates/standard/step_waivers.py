@@ -1,21 +1,41 @@
-"""The checks of the whole run, less the failures that evidence places in the steps of a waiver."""
+"""The checks of the whole run, less the failures that evidence places in the steps of a waiver.
+
+A waiver with ``steps`` applies during each such step and the recovery from it. It ends when the next step
+begins, unless that step overlaps the waived one. After the last step, it ends at the final stop.
+
+Some damage may show only later. A waiver covers it only if it is dated inside the waived steps, with no other
+fault active:
+
+- ``nothing_lost`` and ``nothing_twice`` are dated by the time of the write, and by reading all writes back
+  before and after a waived step. The next step waits for that read-back, for ``find.within`` or longer if
+  writes are missing. A step with ``at`` or ``when`` waits only if it has ``after_recovery``.
+- ``no_conflict`` is dated by when each side finalized its block.
+- ``linearizable`` is dated between the register's last read before the anomaly, and the anomaly's last
+  operation.
+
+Any other damage is a violation. If another fault overlaps the waived step, name both, as the standard gate
+does for the disk stall that prepares its power loss. ``same_execution`` cannot be dated, so its waiver
+applies only to a trial in which it names every step.
+
+A [twins](../twins.md) step waives the checks of its own validators and twins.
+"""
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
 from faults.agent.workload.register_operations import CONFLICT, OK, READ, UNKNOWN, UNSENT, WRITE
 from faults.fields import Targets
-from runner.judge.decision.lost_finality import Loss
-from runner.judge.decision.view import View
-from runner.judge.decision.waived_steps import WaivedSteps
-from runner.judge.findings.evidence import Evidence
-from runner.judge.findings.share import names
-from runner.judge.observed.block_ledger import Ledger
-from runner.predicates.chain.chain_safety import Conflicts, NoConflict
+from runner.evidence.decision.view import View
+from runner.evidence.decision.waived_steps import WaivedSteps
+from runner.evidence.finality.blocks.block_ledger import Ledger
+from runner.evidence.finality.rules.conflicts import Conflicts, arose_between
+from runner.evidence.finality.rules.lost_finality import Loss
+from runner.evidence.findings.evidence import Evidence
+from runner.evidence.findings.share import names
+from runner.predicates.chain.chain_safety import NoConflict
 from runner.predicates.service.linearizable import Linearizable
 from runner.predicates.service.workload import NothingLost, NothingTwice
 from runner.workload.bitset import Bitset
@@ -163,7 +183,7 @@ class NoOtherConflict(NoConflict):
         """Leave out the waived nodes of each conflict that arose in a waived step."""
         left, waivers = {}, list(self._waivers(view))
         for height, sides in super().conflicts(view, ledger).items():
-            since, until = self._arose_between(view, height, sides, ledger.reports[height])
+            since, until = arose_between(view, self.fact, height, sides, ledger.reports[height])
             excused = {node for steps, nodes in waivers if steps.cover(since, until) for node in nodes}
             own = {digest: [node for node in side if node not in excused] for digest, side in sides.items()}
             if sum(map(bool, own.values())) > 1:
@@ -183,27 +203,3 @@ class NoOtherConflict(NoConflict):
         for steps, nodes in self.waivers:
             targets = view.targets(Targets(of=nodes)) if nodes else view.roster.names
             yield WaivedSteps(view.memory.steps(), [*steps, *for_all]), set(targets)
-
-    def _arose_between(
-        self,
-        view: View,
-        height: int,
-        sides: Mapping[str, Sequence[str]],
-        reported_at: Mapping[str, Mapping[str, float]],
-    ) -> tuple[float, float]:
-        """Return when a second block of this height can first have been final, and when all had been seen."""
-        earliest, latest = [], []
-        for digest, nodes in sides.items():
-            times = {node: reported_at[digest][node] for node in nodes}
-            earliest.append(min(self._last_below(view, node, height, t) for node, t in times.items()))
-            latest.append(min(times.values()))
-        return sorted(earliest)[1], max(latest)
-
-    def _last_below(self, view: View, node: str, height: int, until: float) -> float:
-        """Return when a node last reported less than ``height``, at the latest. A query may find it later."""
-        series = view.memory.series(self.fact).get(node)
-        for index in reversed(range(bisect_right(series.times, until) if series else 0)):
-            if series and (value := series.values[index]) is not None and value < height:
-                changed_at = series.times[index + 1] if index + 1 < len(series.times) else until
-                return max(series.times[index], min(changed_at, until) - view.sample_s)
-        return -inf

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import inf
 
-from runner.judge.decision import duties
-from runner.judge.decision.view import View
-from runner.judge.findings.evidence import Coverage, Evidence, Needs
-from runner.judge.findings.share import names
+from runner.evidence.decision import duties
+from runner.evidence.decision.view import View
+from runner.evidence.findings.evidence import Coverage, Evidence, Needs
+from runner.evidence.findings.share import names
 from runner.predicates.node_predicate import NodePredicate
 from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked

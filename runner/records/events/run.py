@@ -57,6 +57,7 @@ class RunEvent(Stamped):
     watches_processes: NotRequired[bool]
     records_effects: NotRequired[bool]
     narrow_excuses: NotRequired[bool]
+    passive_checks: NotRequired[bool]
     led: NotRequired[bool]
     undisturbed: NotRequired[bool]
 

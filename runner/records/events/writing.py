@@ -10,7 +10,7 @@ Fields = ParamSpec("Fields")
 
 
 class Write(Protocol):
-    """Appends an event to the journal. Call it through ``emit`` or ``relay``."""
+    """Appends an event to the journal. Call it through ``emit`` or ``emit_raw``."""
 
     def __call__(self, kind: str, /, **fields: Any) -> None:
         """Append the event. ``t`` defaults to the present time."""
@@ -21,6 +21,6 @@ def emit(write: Write, event: Callable[Fields, Stamped], /, *_: Fields.args, **f
     write(kinds(event)[0], **fields)
 
 
-def relay(write: Write, kind: str, **fields: Any) -> None:
+def emit_raw(write: Write, kind: str, **fields: Any) -> None:
     """Journal an event that an agent sent as JSON. Tests check these fields, because mypy cannot."""
     write(kind, **fields)

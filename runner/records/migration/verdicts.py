@@ -1,4 +1,4 @@
-"""Upgrades verdicts that lack the typed fields ``failed_s``, ``causes`` and ``gaps``."""
+"""Upgrades verdicts that have older key names, or lack ``failed_s``, ``causes`` and ``gaps``."""
 
 from __future__ import annotations
 
@@ -22,6 +22,20 @@ _CONDITION_WORDS = {
     **dict.fromkeys(_GRAPH_PREDICATES, r"components?|peers?|connect\w*"),
 }
 _PLURALS = {"and", "more", "is", "are", "was", "were", "has", "have", "does", "do"}
+_WORKLOAD_KEYS = {"whys": "failure_reasons", "doubled": "duplicated", "astray": "anomalies"}
+
+
+def rename_workload_keys(verdict: _Record) -> dict[str, Any]:
+    """Return a verdict whose workloads have the current key names. Malformed parts stay as they are."""
+    upgraded = dict(verdict)
+    if isinstance(workloads := verdict.get("workload"), Mapping):
+        upgraded["workload"] = {
+            name: {_WORKLOAD_KEYS.get(key, key): value for key, value in workload.items()}
+            if isinstance(workload, Mapping)
+            else workload
+            for name, workload in workloads.items()
+        }
+    return upgraded
 
 
 def upgrade(

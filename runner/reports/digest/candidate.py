@@ -41,14 +41,14 @@ def passed_items(gate: Record) -> Iterator[Item]:
     candidate, failed = gate["candidate"], {one["series"] for one in gate["trials"] if one.get("damaged")}
     name, previous = " and ".join(dict.fromkeys(candidate["versions"].values())), _previous(candidate)
     subjects = {
-        False: f"version {name}, on data from {previous}" if name else "the only version",
-        True: f"version {name} beside {previous}",
+        "candidate": f"version {name}, on data from {previous}" if name else "the only version",
+        "mixed": f"version {name} beside {previous}",
     }
     held = [
         one for one in gate["series"] if one["held"] and not one["violated"] and one["name"] not in failed
     ]
-    for is_mixed, subject in subjects.items():
-        if names := [one["name"] for one in held if one.get("mixed", False) == is_mixed]:
+    for role, subject in subjects.items():
+        if names := [one["name"] for one in held if one.get("role", "candidate") == role]:
             yield Item(Mark.PASSED, f"{subject}: {', '.join(names).replace('+', ', ')}")
 
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from faults.name_lists import abbreviate
+from runner.records.built_in_rules import ALL_RULES
 from runner.records.gate_gaps import Gap, lines_to_add
 from runner.records.log_templates import log_template
 from runner.records.verdict import Verdict, VerdictError
@@ -179,22 +180,24 @@ def _rules(gate: Record) -> Iterator[Item]:
     evidence = {rule["rule"]: _new_evidence(rule, gate) for rule in decisive}
     yield from (Item(mark, f"rule '{name}' {status}: {_first(own)}") for name, own in evidence.items() if own)
     if explained := [name for name, own in evidence.items() if not own]:
-        yield Item(mark, f"a launch requires that {_requirements(explained)}")
+        yield Item(mark, f"a launch requires that {_requirements(explained, gate)}")
     if gate["answer"] != "launch":
         yield from (Item(mark, reason) for reason in reasons)
     if passed := [rule["rule"] for rule in rules if rule["status"] == "passed"]:
-        yield Item(Mark.PASSED, _requirements(passed))
+        yield Item(Mark.PASSED, _requirements(passed, gate))
     if gate["answer"] == "launch":  # the first reason repeats the headline
         yield from (Item(Mark.SKIPPED, reason) for reason in reasons[0 if gate.get("ended_by") else 1 :])
     if unsettled := [
         one["rule"] for one in rules if one["status"] == "not evaluated" and one not in decisive
     ]:
-        yield Item(Mark.SKIPPED, f"not established: that {_requirements(unsettled)}")
+        yield Item(Mark.SKIPPED, f"not established: that {_requirements(unsettled, gate)}")
 
 
-def _requirements(rules: Iterable[str]) -> str:
+def _requirements(rules: Iterable[str], gate: Record) -> str:
     def statement(rule: str) -> str:
         kind, _, subject = rule.partition(" ")
+        if rule == "no damage" and ALL_RULES.damage - set(gate["built_in"]["damage"]):
+            return "no trial showed damage that this gate refuses"
         if kind == "covers":
             return f"the scenarios cover '{subject}'"
         return (

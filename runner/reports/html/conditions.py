@@ -7,14 +7,14 @@ from itertools import pairwise
 from typing import Any
 
 from faults.fault import Chosen
-from runner.judge.state.occurrences import Event
 from runner.plan import descriptions
 from runner.records.cause import Cause
 from runner.reports.formatting import truncate
 from runner.reports.html.log_reading import printable
 from runner.scenario.document.parameters import format_scalar
 from runner.scenario.model import Scenario
-from runner.scenario.validation import RESOLVED
+from runner.scenario.resolved_keys import RESOLVED
+from runner.state.occurrences import Event
 
 MAX_CHARS = 240
 PREFIX_CHARS = 20

@@ -6,10 +6,11 @@ from collections.abc import Mapping
 from typing import Any
 
 from faults.bounds import is_point
-from runner.judge.observed.block_ledger import Ledger, point_of
-from runner.judge.observed.fact_history import FactHistory
-from runner.judge.observed.fork_detection import branches
-from runner.judge.observed.snapshot import NodeView, Point
+from runner.evidence.finality.blocks.block_ledger import Ledger
+from runner.evidence.finality.blocks.fork_detection import branches
+from runner.evidence.finality.blocks.points import Point, point_of
+from runner.evidence.observed.fact_history import FactHistory
+from runner.evidence.observed.snapshot import NodeView
 
 LAG = 1
 MAX_BEHIND = 32

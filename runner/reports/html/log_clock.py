@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from math import inf
 
-from faults.agent.monitor.logs.crash_line import FATAL
+from faults.agent.logs.crash_line import FATAL
 from runner.records.log_times import Growth
 
 TIME_OF_DAY = re.compile(r"(?<![\d:])\d\d:([0-5]\d):([0-5]\d)(?:[.,](\d+))?(?![\d:])")

@@ -8,13 +8,13 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from faults.agent.monitor.logs.container_logs import parse_timestamp, strip_escapes
-from runner.judge.state.occurrences import Event
+from faults.agent.logs.container_logs import parse_timestamp, strip_escapes
 from runner.records.log_times import EXCERPT_SUFFIX, read_log_times
 from runner.redaction import IN_LOGS, MASK, REGISTRY
 from runner.redaction.log_files import UNREDACTED
 from runner.reports.formatting import clean
 from runner.reports.html.log_clock import LogClock
+from runner.state.occurrences import Event
 
 MAX_LINE_CHARS = 500
 _LABELLED_SECRET = re.compile(

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any, NamedTuple
 
-from faults.agent.monitor.logs.crash_line import FATAL
+from faults.agent.logs.crash_line import FATAL
 from runner.records.log_templates import log_template
 from runner.reports.formatting import clean
 from runner.reports.html.log_reading import NodeLogs

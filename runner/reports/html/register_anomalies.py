@@ -7,10 +7,10 @@ from math import inf
 from typing import Any
 
 from faults.agent.workload.register_operations import OK
-from runner.judge.state.index import JournalIndex
 from runner.predicates.service.linearizable import PROBLEMS
 from runner.records.cause import Cause
 from runner.reports.workload_summary import format_latency
+from runner.state.index import JournalIndex
 from runner.workload.operations import Operation
 
 MAX_STEPS = 40

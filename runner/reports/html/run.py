@@ -10,8 +10,6 @@ from typing import Any
 
 from runner.advised_commands import command
 from runner.judge.judge import gc_disabled, index_of
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import Event
 from runner.records.cause import Cause
 from runner.records.migration.verdicts import upgrade
 from runner.reports import blind_spots
@@ -39,6 +37,8 @@ from runner.reports.propagation_summary import propagation_note, propagation_row
 from runner.reports.run_details import coverage_text, evidence_cells, recovery_by_group
 from runner.reports.run_state import RunState
 from runner.scenario.model import Scenario
+from runner.state.index import JournalIndex
+from runner.state.occurrences import Event
 
 MAX_GROUPS = 24
 MAX_QUOTED_LINES = 5

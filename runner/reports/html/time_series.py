@@ -12,22 +12,22 @@ from functools import cache
 from typing import Any
 
 from faults.bounds import is_point
-from runner.judge.decision.targets import Roster
-from runner.judge.decision.view import View
+from runner.evidence.decision.targets import Roster
+from runner.evidence.decision.view import View
+from runner.evidence.observed import graph_algorithms
+from runner.evidence.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
+from runner.evidence.observed.snapshot import NodeView, Snapshot
 from runner.judge.judge import view_of
-from runner.judge.observed import graph_algorithms
-from runner.judge.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
-from runner.judge.observed.snapshot import NodeView, Snapshot
 from runner.judge.signals.expressions import required_facts
-from runner.judge.state.history import History
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import Event
 from runner.observers.peer_lists import is_peer_fact
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS, value_of
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
 from runner.scenario.model import Scenario
 from runner.scenario.observers.layers import declarations
+from runner.state.history import History
+from runner.state.index import JournalIndex
+from runner.state.occurrences import Event
 
 MAX_BUCKETS = 2400
 """Maximum number of time buckets in a report; longer runs are downsampled."""

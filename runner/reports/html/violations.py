@@ -17,7 +17,6 @@ from typing import Any, cast
 from faults.bounds import threshold
 from faults.fields import Bound
 from runner.judge.signals.expressions import bare_cause, conjuncts, leaves
-from runner.judge.state.index import JournalIndex
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.service.workload import WorkloadPredicate
 from runner.records.cause import Cause
@@ -32,6 +31,7 @@ from runner.reports.html.tracks import Track
 from runner.reports.run_chart import window
 from runner.scenario.model import Is, Named, Not, Scenario
 from runner.scenario.observers.layers import declarations
+from runner.state.index import JournalIndex
 from runner.workload.history import WorkloadHistory
 
 MAX_VIOLATIONS = 8

@@ -113,21 +113,20 @@ def _area(below: Sequence[float | None], above: Sequence[float | None]) -> str:
 
 def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
     """Convert a workload's entry in the verdict to a table row."""
-    # In the verdict, ``whys`` counts requests by failure reason, and ``doubled`` means duplicated.
-    reasons = list((load.get("whys") or {}).items())
+    reasons = list((load.get("failure_reasons") or {}).items())
     latency = load.get("latency") or {}
     return {
         "name": name,
         "about": load.get("about", ""),
         **{key: load[key] for key in ("sent", "acknowledged", "refused", "unknown")},
         "lost": format_lost(load),
-        "doubled": "unknown" if load.get("doubled") is None else load["doubled"],
-        "tone": "violated" if load.get("lost") or load.get("doubled") else "",
+        "duplicated": "unknown" if load.get("duplicated") is None else load["duplicated"],
+        "tone": "violated" if load.get("lost") or load.get("duplicated") else "",
         "latency": [
             f"{phase}: {_format_percentiles(latency[phase])}" for phase in PHASES if phase in latency
         ],
         "outages": format_outages(load),
-        "whys": [f"{occurrences} × {reason}" for reason, occurrences in reasons[:MAX_REASONS]],
+        "failure_reasons": [f"{occurrences} × {reason}" for reason, occurrences in reasons[:MAX_REASONS]],
         # The load generator's maximum lag behind its schedule.
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",
     }

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field
 
 from faults.fields import NAME, DurationField, NamesField, Values, format_value
-from runner.judge.findings.share import PercentField
+from runner.evidence.findings.share import PercentField
 from runner.scenario.checks.predicates import read_condition, relative_bounds
 from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import keys_of, validate_model

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, cast
 from pydantic_core import PydanticCustomError
 
 from faults.fields import Bound, Relative, format_value, parse_bound
-from runner.judge.findings.evidence import Gap
+from runner.evidence.findings.evidence import Gap
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.predicate import Predicate, catalogue
 from runner.scenario.document.parse_context import Context, collect

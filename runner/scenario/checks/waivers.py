@@ -69,7 +69,8 @@ def is_lasting(waiver: AppliedWaiver, timeline: Sequence[Step] = ()) -> bool:
 
 def dated_waivers(scenario: Scenario, check: str) -> list[AppliedWaiver]:
     """Return the waivers for only some steps of a check of the whole run, which must date its failures."""
-    own = (one for one in waivers_of(scenario) if one.check == check and check in scenario.standard)
+    applies = check in scenario.standard | scenario.passive
+    own = (one for one in waivers_of(scenario) if one.check == check and applies)
     return [one for one in own if not is_lasting(one, scenario.timeline)]
 
 
@@ -138,10 +139,11 @@ def check_waivers(
     waivers: Sequence[Waiver], loc: Loc, timeline: Sequence[Step], context: Context, *, is_shared: bool
 ) -> None:
     """Report the waivers that cannot apply. Those of a network (``is_shared``) may name steps of others."""
-    known = sorted({*(step.name for step in timeline), *context.faults})
+    names = {step.name for step in timeline}
     for index, waiver in enumerate(waivers):
         for name in () if is_shared else waiver.steps or ():
-            if name not in known:
+            if name not in names and name not in context.faults:
+                known = sorted({*names, *context.faults})  # imports every fault
                 text = unknown_name(f"'{name}' is neither a step nor a kind of fault", name, known)
                 context.report.add((*loc, index, "steps"), text)
         if waiver.fact and context.facts is not None and waiver.fact not in context.facts:

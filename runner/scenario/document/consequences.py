@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from fnmatch import fnmatchcase
 
 from runner.scenario.problems import Cause, Problem, Report
@@ -24,15 +23,12 @@ def consequences(report: Report) -> set[Problem]:
         for one, cause in causes.items()
         if broken.intersection(cause.depends_on)
         or any(cause.loc[:depth] in unknown_keys for depth in range(len(cause.loc) + (not cause.is_key)))
-        or _misses_dropped_key(one, cause, report)
+        or _misses_dropped_key(cause, report)
     }
     return explained if len(explained) < len(causes) else set()
 
 
-def _misses_dropped_key(problem: Problem, cause: Cause, report: Report) -> bool:
+def _misses_dropped_key(cause: Cause, report: Report) -> bool:
     """Return whether a problem asks for a key that its mapping does have, but with an invalid value."""
-    demand = re.search(r"\b(?:needs|requires|give) [^:]*", problem.message)
-    if cause.unknown or not demand:
-        return False
     mappings = (cause.loc, cause.loc[:-1]) if cause.is_key else (cause.loc,)
-    return any((*loc, key) in report.dropped for loc in mappings for key in re.findall(r"\w+", demand[0]))
+    return any((*loc, key) in report.dropped for loc in mappings for key in cause.needs)

@@ -15,6 +15,7 @@ from typing import Any
 
 from faults.fields import NAME
 from runner.scenario.document.lookups import Lookups
+from runner.scenario.document.top_level import is_format_1
 from runner.scenario.document.yaml_parser import MAX_BYTES, MAX_DIGITS, Document, read
 from runner.scenario.problems import Loc, Position, Problem, is_typo, spelling_hint
 
@@ -81,7 +82,7 @@ def _adopt_network_workload(assembly: Assembly) -> None:
     document, source = assembly.document, ("network", "workload")
     network = document.data.get("network")
     is_offered = isinstance(network, dict) and "workload" in network
-    if not is_offered or document.data.get("seatrial") != 2 or "workload" in document.data:
+    if not is_offered or is_format_1(document.data) or "workload" in document.data:
         return
     if any(is_typo(str(key), "workload") for key in document.data):  # its correction needs the key to be free
         return

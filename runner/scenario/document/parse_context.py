@@ -17,7 +17,7 @@ from faults.chaostoolkit_fields import describe_activity, local_paths
 from faults.fault import Fault
 from faults.fields import Bound, Duration, Moment, Targets, graph_criterion
 from faults.request import Request
-from runner.judge.findings.evidence import Gap
+from runner.evidence.findings.evidence import Gap
 from runner.networks.inventory.host import Host
 from runner.predicates.predicate import Predicate, catalogue
 from runner.scenario.document.lookups import Lookups
@@ -92,7 +92,6 @@ class Context:
     in_preset: bool = False
     operations: Mapping[str, Request | None] = field(default_factory=dict, kw_only=True)
     """The network's operations by name; None if a declaration is invalid."""
-    format: int = field(default=1, kw_only=True)
     has_network_workload: bool = field(default=False, kw_only=True)
     lookups: Lookups = field(default_factory=Lookups, kw_only=True)
 

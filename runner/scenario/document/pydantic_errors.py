@@ -100,6 +100,7 @@ def _report_errors(
     # The messages by (document path, whether they concern the key rather than the value).
     by_loc: dict[tuple[Loc, bool], list[str | UnknownName]] = {}
     with_missing_fields: set[Loc] = set()
+    needs: dict[Loc, tuple[str, ...]] = {}  # a validator names them in its context; see ``Cause.needs``
     details = error.errors(include_url=False)
     paths = [_document_path(raw, detail["loc"]) for detail in details]
     containers = {path[:length] for path in paths for length in range(len(path))}
@@ -121,11 +122,13 @@ def _report_errors(
         if error.error_count() <= _MAX_RETRIED_ERRORS and not is_key and _is_valid_unquoted(cls, raw, blamed):
             message = quoted_number(value_at(raw, blamed))
         by_loc.setdefault((loc + blamed, is_key), []).append(message)
+        needs[loc + blamed] = detail.get("ctx", {}).get("needs", ())
     for (error_loc, is_key), messages in by_loc.items():
         # Several messages for one value are the alternatives of a union, unless fields are missing.
         separator = "; " if error_loc in with_missing_fields else "; or "
         texts = dict.fromkeys(map(str, messages))
-        report.add(error_loc, messages[0] if len(texts) == 1 else separator.join(texts), key=is_key)
+        message = messages[0] if len(texts) == 1 else separator.join(texts)
+        report.add(error_loc, message, key=is_key, needs=needs[error_loc])
     return invalid_keys
 
 

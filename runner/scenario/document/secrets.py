@@ -176,9 +176,13 @@ def file_hash(content: bytes) -> str:
 
     The hash is published, and would otherwise confirm a guessed password.
     """
+    return concealed_hash(content) or hashlib.sha256(content).hexdigest()
+
+
+def concealed_hash(content: bytes) -> str:
+    """Return the SHA-256 of a file's data with placeholders, or an empty string if it has no secrets."""
     document = yaml_parser.read(content, "")
-    if isinstance(document.data, dict):
-        data, _, concealer = conceal_document(document, {})
-        if concealer.found:
-            content = json.dumps(data).encode()
-    return hashlib.sha256(content).hexdigest()
+    if not isinstance(document.data, dict):
+        return ""
+    data, _, concealer = conceal_document(document, {})
+    return hashlib.sha256(json.dumps(data).encode()).hexdigest() if concealer.found else ""

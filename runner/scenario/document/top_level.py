@@ -5,7 +5,8 @@ Each section is parsed by its own module.
 
 from __future__ import annotations
 
-from typing import Annotated
+from collections.abc import Mapping
+from typing import Annotated, Any
 
 from pydantic import Field
 
@@ -21,12 +22,16 @@ TOP_KEYS = (
     "parameters",
     "sweep",
     "network",
+    "needs",
+    "setup",
     "workload",
     "chaostoolkit",
     "predicates",
     "define",
     "timeline",
     "recovery",
+    "extra_recovery",
+    "pace",
     "waive",
     "expect",
     "abort",
@@ -34,6 +39,11 @@ TOP_KEYS = (
 )
 FORMATS = (1, 2)
 TITLE = r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}"
+
+
+def is_format_1(document: Mapping[str, Any]) -> bool:
+    """Return whether a scenario's document declares format 1."""
+    return document.get("seatrial") == 1
 
 
 class StandardFields(Values):

@@ -102,8 +102,6 @@ class PluginUsage:
             text = decode(read_bytes(path, MAX_PLUGIN_FILE_BYTES))
         except OSError as error:
             raise PluginError(f"'{name}' cannot be read: {error.strerror}") from None
-        except UnicodeDecodeError:
-            raise PluginError(f"'{name}' cannot be read: save it as UTF-8") from None
         text = conceal(text)
         return self._add_text(kind, name, source, text, os.path.abspath(path) if source == _FILE else "")
 

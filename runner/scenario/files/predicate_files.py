@@ -16,7 +16,7 @@ from types import ModuleType
 
 from faults.fields import NAME
 from faults.plugins import PluginError
-from runner.judge.findings.evidence import Gap
+from runner.evidence.findings.evidence import Gap
 from runner.predicates.predicate import Predicate, catalogue, custom_class
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import ForeignProgram

@@ -29,14 +29,14 @@ def drivers_with_key(key: str) -> list[str]:
 def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> dict[str, Any]:
     """Parse a network's driver-specific keys into plain data.
 
-    The driver's model lists its required keys in ``needed``, and the keys that can replace each in
-    ``instead``.
+    The driver's model lists its required keys in ``required_keys``, and the keys that can replace each in
+    ``alternative_keys``.
     """
     settings_model = driver_keys(driver)
     field_names = tuple(settings_model.model_fields)
     present = {*raw, *generated_settings(raw)}
-    for key, description in settings_model.needed.items():
-        is_missing = present.isdisjoint((key, *settings_model.instead.get(key, ())))
+    for key, description in settings_model.required_keys.items():
+        is_missing = present.isdisjoint((key, *settings_model.alternative_keys.get(key, ())))
         # A misspelt key is reported as an unknown key instead.
         if is_missing and not misspelt(key, raw, field_names):
             context.report.add(loc, f"'{key}' is missing in the network: {description}")

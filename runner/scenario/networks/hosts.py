@@ -187,14 +187,12 @@ def _consul_token(service: ConsulService, loc: Loc, context: Context) -> str:
 
 def _read_ansible_inventory(path: str, loc: Loc, context: Context) -> Sequence[Host]:
     """Return the hosts of an Ansible inventory; report a problem and return none if it is unusable."""
-    from runner.networks.inventory import ansible_source
+    from runner.networks.inventory import ansible
 
     # Variable folders lie beside the inventory's own name, even if that is a symbolic link.
     source = resolve_path(os.path.dirname(path), loc, context) / os.path.basename(path)
     try:
-        loaded = context.lookups.once(str(source), lambda: ansible_source.load(source))
-        hosts, context.unusable_hosts = loaded.hosts, loaded.unusable
-        context.report.notes += loaded.notices
+        hosts, context.unusable_hosts = context.lookups.once(str(source), lambda: ansible.load(source))
     except OSError as error:
         text = (
             f"the inventory '{path}' cannot be read ({error.strerror}); to name a host directly, write a "

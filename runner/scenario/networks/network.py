@@ -14,7 +14,7 @@ from pydantic import Field
 
 from faults.fields import Duration, DurationField, Values, format_value
 from faults.quorum import DEFAULT_QUORUM, parse_quorum
-from runner.judge.observed.builtin_facts import FINALITY_LAG
+from runner.evidence.observed.builtin_facts import FINALITY_LAG
 from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.facts.bounds import GRAPH_FACTS
@@ -40,10 +40,8 @@ from runner.scenario.observers.layers import unit_conflicts
 from runner.scenario.observers.observe import (
     DEVNET,
     facts_of,
-    lacks_verification,
     protocols_of,
     read_observe,
-    with_verified_head,
 )
 from runner.scenario.problems import (
     Loc,
@@ -148,7 +146,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
 
     # Read the other sections. Each reader reports its own problems, so that the user sees all at once.
     units = _read_units(raw.get("units"), (*loc, "units"), groups, context)
-    observe, groups = _read_observers(raw.get("observe"), (*loc, "observe"), groups, context)
+    observe = _read_observers(raw.get("observe"), (*loc, "observe"), groups, context)
     facts = None if observe is None else _read_facts(observe, groups, driver, context)
     if len(groups) < len(ensure_list(raw.get("nodes"))) or _has_lost_facts(groups, context):
         facts = None
@@ -156,10 +154,10 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     _check_setup_applies(raw, loc, driver, context)
     genesis = read_genesis(raw.get("genesis"), (*loc, "genesis"), setup, facts, context)
     preset_quorums = (one.quorum for one in protocols_of(observe or (), members(groups)).values())
-    preset_quorum = next(filter(None, preset_quorums), None) if context.format > 1 else None
+    preset_quorum = next(filter(None, preset_quorums), None)
     quorum = preset_quorum if preset_quorum and "quorum" not in raw else _read_quorum(raw, loc, context)
     standard = read_standard_fields(raw, loc, context)
-    standard_units = tuple(unit for unit in STANDARD_UNITS if context.format > 1 and unit not in units)
+    standard_units = tuple(unit for unit in STANDARD_UNITS if unit not in units)
     units.update({unit: STANDARD_UNITS[unit] for unit in standard_units})
     links = read_links(raw.get("links"), (*loc, "links"), context)
     udp = _read_udp(raw.get("udp"), (*loc, "udp"), groups, context)
@@ -380,19 +378,9 @@ def _default_ports(groups: tuple[ParsedGroup, ...]) -> dict[str, int]:
 
 def _read_observers(
     raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context
-) -> tuple[tuple[Observe, ...] | None, tuple[ParsedGroup, ...]]:
-    """Return the network's queries (None if they are invalid) and its groups, with format 1's alias."""
-    queries = () if raw is None else read_observe(raw, loc, _default_ports(groups), context)
-    if queries is None or context.format > 1 or not lacks_verification(_all_queries(queries, groups)):
-        return queries, groups
-    if not context.plugins.is_resolved:
-        context.aliases.add("verified")
-    return with_verified_head(queries), tuple(
-        replace(group, validated=replace(own, observe=with_verified_head(own.observe)))
-        if (own := group.validated) and own.observe
-        else group
-        for group in groups
-    )
+) -> tuple[Observe, ...] | None:
+    """Return the network's queries; None if they are invalid."""
+    return () if raw is None else read_observe(raw, loc, _default_ports(groups), context)
 
 
 def _all_queries(queries: tuple[Observe, ...], groups: tuple[ParsedGroup, ...]) -> list[Observe]:

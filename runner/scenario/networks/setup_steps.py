@@ -36,17 +36,21 @@ def read_setup(raw: Any, loc: Loc, context: Context) -> tuple[Setup, ...]:
 def _check_setup_step(step: Setup, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
     """Report a set-up step whose keys do not fit together, or that selects nodes at run time."""
     if (step.run is None) == (step.copy_ is None):
-        context.report.add(loc, "a setup step needs either 'run' or 'copy' with 'to'")
+        context.report.add(loc, "a setup step needs either 'run' or 'copy' with 'to'", needs=("run", "copy"))
     elif step.run is None and step.to is None:
-        context.report.add(loc, "'copy' needs 'to': the destination path")
+        context.report.add(loc, "'copy' needs 'to': the destination path", needs=("to",))
     elif step.run is not None and step.to is not None:
         context.report.add((*loc, "to"), "'to' applies only to 'copy', not to 'run'", key=True)
     elif step.run is not None and not step.run:
         context.report.add((*loc, "run"), "'run' is empty: give a command and its arguments")
     elif step.save is not None and step.run is None:
-        context.report.add((*loc, "save"), "'save' stores a command's output, so it requires 'run'", key=True)
+        context.report.add(
+            (*loc, "save"), "'save' stores a command's output, so it requires 'run'", key=True, needs=("run",)
+        )
     if step.within is not None and step.run is None:
-        context.report.add((*loc, "within"), "'within' retries a command, so it requires 'run'", key=True)
+        context.report.add(
+            (*loc, "within"), "'within' retries a command, so it requires 'run'", key=True, needs=("run",)
+        )
     for key in ("where", "pick", "by"):
         if key in raw:
             context.report.add((*loc, key), f"'{key}' is not allowed in 'setup': name the nodes", key=True)

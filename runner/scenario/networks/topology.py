@@ -17,7 +17,6 @@ from runner.scenario.document.parse_context import Context
 from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.networks.graph_files import GraphFile, parse_graph
 from runner.scenario.networks.graph_tables import NUMBER
-from runner.scenario.networks.graph_tables import Edges as Edges
 from runner.scenario.networks.hosts import resolve_path
 from runner.scenario.problems import Loc, spelling_hint
 

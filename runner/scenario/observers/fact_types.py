@@ -9,7 +9,7 @@ from typing import Any, Literal, NamedTuple
 from faults.bounds import Incomparable, compare, threshold
 from faults.field_names import names_version
 from faults.fields import NUMBER, Bound, Relative, parse_bound
-from runner.judge.observed import builtin_facts
+from runner.evidence.observed import builtin_facts
 from runner.observers.facts import AGE, is_declared_timestamp, points_of
 from runner.scenario.model import Observe
 

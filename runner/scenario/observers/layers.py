@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from runner.judge.observed.layers import Declaration
+from runner.evidence.observed.layers import Declaration
 from runner.scenario.model import Network, Observe
 from runner.scenario.observers.observe import facts_of, queries_of, rereads_finality
 

@@ -17,8 +17,8 @@ from pydantic import BeforeValidator
 
 import runner.observers
 from faults.fields import Duration, as_list
-from runner.networks.config import SecretFields
 from runner.networks.protocol import Protocol
+from runner.networks.secret_fields import SecretFields
 from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import points_of
 from runner.observers.json_path import QUERIED_HEIGHT
@@ -29,7 +29,6 @@ from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import keys_of, validate_model
 from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.files.preset_files import INSTALLED, PresetFile, is_external, read_external
-from runner.scenario.files.preset_files import TEST_LEVELS as TEST_LEVELS
 from runner.scenario.model import ForeignProgram, Group, Network, Observe
 from runner.scenario.observers import observe_fields
 from runner.scenario.observers.observe_fields import QUERY_KINDS, ObserveFields, check, check_headers
@@ -47,7 +46,7 @@ DEVNET = Observe(
     "devnet", preset="devnet", protocol=Protocol(quorum="2/3", recovery=Duration(15), blocks="always")
 )
 """The default observer of the built-in network."""
-_WITHDRAWN_FACTS = {
+WITHDRAWN_FACTS = {
     name: {"verified": "add the preset 'spacemesh-metrics' to 'observe', or use 'head' to compare hashes"}
     for name in ("spacemesh", "spacemesh-grpc")
 }
@@ -110,18 +109,8 @@ def read_observe(
 
 def lacks_verification(queries: Sequence[Observe]) -> bool:
     """Return whether Spacemesh is observed only through its API, which does not show the verified layer."""
-    others = [query for query in queries if query.preset not in _WITHDRAWN_FACTS]
+    others = [query for query in queries if query.preset not in WITHDRAWN_FACTS]
     return len(others) < len(queries) and "verified" not in facts_of(others)
-
-
-def with_verified_head(queries: Iterable[Observe]) -> tuple[Observe, ...]:
-    """Keep the released meaning of ``verified``."""
-    return tuple(
-        replace(query, facts={**query.facts, "verified": query.facts["head"]})
-        if query.preset in _WITHDRAWN_FACTS and "head" in query.facts
-        else query
-        for query in queries
-    )
 
 
 def _with_layer(
@@ -217,9 +206,8 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
 def _record_program(query: Observe, loc: Loc, context: Context) -> None:
     """Add a query's command to the scenario's external programs, which need ``--allow-exec``."""
     command_line = " ".join(query.command).replace("$$", "$")  # "$$" is an escaped "$"
-    # "question" is the stored name of the program kind for observer queries.
     context.programs.append(
-        ForeignProgram("question", query.command[0], command_line, context.report.value_position(loc))
+        ForeignProgram("query", query.command[0], command_line, context.report.value_position(loc))
     )
 
 
@@ -310,7 +298,7 @@ def _read_preset_item(
     for query in queries:
         if query.command:
             _record_program(query, loc, context)
-    context.withdrawn_facts |= _WITHDRAWN_FACTS.get(use, {})
+    context.withdrawn_facts |= WITHDRAWN_FACTS.get(use, {})
     overrides = _to_observe(fields, raw={})
     return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
 

@@ -13,8 +13,8 @@ from typing import Annotated, Any, ClassVar, Literal, Protocol
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError, WrapValidator, model_validator
 
 from faults.fields import Duration, DurationField, Values, as_list, format_value, problem
-from runner.networks.config import SecretFields
 from runner.networks.description import Argument, FactName, PortField
+from runner.networks.secret_fields import SecretFields
 from runner.networks.tls import TlsField
 from runner.observers.facts import points_of
 from runner.observers.json_path import HTTP_STATUS, QUERIED_HEIGHT
@@ -169,7 +169,8 @@ class ObserveFields(Values):
     ) = None
     """Error statuses of ``http`` that count as a response, such as ``[503]``, ``5xx`` or ``4xx`` (without
     429). Facts are read from their body too, but no default replaces a field that it lacks. A fact can also
-    be the status (``healthy: $http_status == 200``), or a body that is plain text (``.``).
+    be the status (``healthy: $http_status == 200``), or a body that is plain text (``.``). Default: 503 for
+    your own queries after the first, unless they fetch a block by its height.
     """
     rpc: Annotated[str, Field(min_length=1)] | None = None
     """JSON-RPC method to call. Fact paths start inside its ``result``."""
@@ -198,7 +199,9 @@ class ObserveFields(Values):
     """
     command: Annotated[list[Argument], Field(min_length=1)] | None = None
     """Command to run in the node's network namespace. It must print JSON, which may follow log lines, or
-    key-value lines: ``height: 5``, ``height 5`` or ``height=5 peers=3``. Requires ``--allow-exec``.
+    key-value lines: ``height: 5``, ``height 5`` or ``height=5 peers=3``. Requires ``--allow-exec``. If a key
+    repeats with different values, the last counts in lines such as ``height: 5`` or ``height=5``; in the
+    other forms, the fact is unknown.
     """
     program: Annotated[list[Argument], Field(min_length=1)] | None = None
     """Long-running client in the node's network namespace, shared by the node's queries with the same
@@ -219,15 +222,17 @@ class ObserveFields(Values):
     graphs: dict[FactName, JsonPath] | None = None
     """Reported graphs by name, each with the path of the node's peer list: ``{mesh: "peers[].id"}``. Entries
     are IDs, addresses, multiaddrs or node names. Predicates select a graph with ``graph: mesh``. See the
-    topic ``peer list``.
+    topic ``peer list``. Two nodes are linked if either lists the other. If all links were listed by both ends
+    before a fault, both must list a link again.
     """
     id: JsonPath | None = None
     """Path of the node's own ID, as it appears in the peer lists of other nodes."""
     every: DurationField | None = None
     """Polling interval, from 10ms to 1h. Default: ``500ms``."""
     timeout: Annotated[DurationField, AfterValidator(_check_timeout)] | None = None
-    """Response timeout, at most 60s. A slow response counts as observed when its request was sent. Default:
-    ``1s``, or ``3s`` for a command or program.
+    """Response timeout, at most 60s. A slow response counts as observed when its request was sent. An
+    oversized response, status 429 or the timeout of a command or program makes the facts unknown, but the
+    node does not count as unresponsive. Default: ``1s``, or ``3s`` for a command or program.
     """
     random: list[FactName] | None = None
     """Facts that rise at random intervals, such as ``[height, head]`` under proof of work. ``progress`` and
@@ -248,7 +253,8 @@ class ObserveFields(Values):
     never compared. All groups of a layer must use the same unit for a fact. If ``finalized`` has another unit
     than ``head``, checks on finality read the fact ``finalized_UNIT`` in the unit of ``head``; without that
     fact, ``fresh_final`` finds the block among the heads by its hash. The unit ``timestamp`` declares that
-    the node reports an ``…_age`` fact as a Unix time.
+    the node reports an ``…_age`` fact as a Unix time. An upper limit on an age is unknown while its timestamp
+    is over a minute in the future.
     """
     on: Literal["address"] | None = None
     """Sends requests to the node's IP address instead of 127.0.0.1."""
@@ -257,7 +263,8 @@ class ObserveFields(Values):
     login: SecretFields | None = None
     """Source of ``user:password`` for HTTP basic authentication."""
     token: SecretFields | None = None
-    """Source of a bearer token."""
+    """Source of a bearer token. Its file, like that of ``login``, is read again after status 401 or 403.
+    """
     headers: dict[str, str | SecretFields] | None = None
     """HTTP request headers. Secret values must be ``{env: NAME}`` or ``{file: PATH}``."""
     env: dict[str, Argument | SecretFields] | None = None

@@ -18,8 +18,8 @@ from faults.chaostoolkit_fields import HttpProvider, Pauses, ProcessProvider, Py
 from faults.fields import Targets
 from faults.plugins import source_of
 from faults.registry import Registry
-from runner.judge.observed.builtin_facts import RESOURCE_FACTS
-from runner.networks.config import Agent, DiscoveredNode, MetadataSource, SecretFields
+from runner.evidence.observed.builtin_facts import RESOURCE_FACTS
+from runner.networks.config import Agent, DiscoveredNode, MetadataSource
 from runner.networks.deploy.config import Deploy
 from runner.networks.description import NodeList, StopSettings, UdpPeering, Version
 from runner.networks.docker.config import ContainerFind
@@ -28,6 +28,7 @@ from runner.networks.inventory.host import Host
 from runner.networks.kubernetes.config import PodFind
 from runner.networks.protocol import Waiver
 from runner.networks.regions import region_sets
+from runner.networks.secret_fields import SecretFields
 from runner.networks.tls import TlsFields
 from runner.networks.topology import Topology
 from runner.predicates.facts.bounds import GRAPH_FACTS
@@ -36,7 +37,7 @@ from runner.scenario.checks.expectations import ExpectationFields
 from runner.scenario.document.chaostoolkit_settings import ControlFields, ControlProviderFields, ToolkitFields
 from runner.scenario.document.pydantic_errors import keys_of
 from runner.scenario.document.synonyms import topic_for
-from runner.scenario.files.preset_files import INSTALLED, PresetFile
+from runner.scenario.files.preset_files import INSTALLED, TEST_LEVELS, PresetFile
 from runner.scenario.model import (
     Abort,
     Flap,
@@ -55,8 +56,9 @@ from runner.scenario.networks.gate_settings import PlannedHalt
 from runner.scenario.networks.groups import GroupFields
 from runner.scenario.networks.network_fields import DISCOVERED_GROUPS, NetworkFields
 from runner.scenario.networks.participants import ParticipantFields
-from runner.scenario.observers.observe import TEST_LEVELS, all_presets, facts_of, preset, presets
+from runner.scenario.observers.observe import all_presets, facts_of, preset, presets
 from runner.scenario.observers.observe_fields import FactFields, ObserveFields
+from runner.scenario.portable.fields import Pace, PortableStepFields
 from runner.scenario.problems import nearest_or_all
 from runner.scenario.reference.docstrings import docstring, first_sentence
 from runner.scenario.reference.explain_topics import FAULTS, PREDICATES, VALUES
@@ -91,7 +93,9 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "observe": ObserveFields,
     **DISCOVERED_GROUPS,
     "onset": Spread,
+    "pace": Pace,
     "participants": ParticipantFields,
+    "portable": PortableStepFields,
     "ready": Ready,
     "repeat": Repeat,
     "roll": Roll,
@@ -135,6 +139,7 @@ _REDIRECTS: Mapping[str, str] = {
     "action": "activity",
     "configuration": "chaostoolkit",
     "controls": "chaostoolkit",
+    "failover": "recovery",
     "rollbacks": "chaostoolkit",
     "secrets": "chaostoolkit",
 }

@@ -21,6 +21,7 @@ from runner.scenario.document.top_level import FORMATS, TOP_KEYS, TopFields
 from runner.scenario.model import Abort, Flap, Is, Roll, Spread, StepFields
 from runner.scenario.networks.network_fields import NetworkFields
 from runner.scenario.observers.observe_fields import ObserveFields
+from runner.scenario.portable.fields import PortableFields, PortableStepFields
 from runner.scenario.reference.docstrings import docstring, field_descriptions, first_sentence
 from runner.scenario.reference.scenario_fields import ScenarioFields
 from runner.scenario.workloads.workload_fields import WorkloadFields
@@ -40,6 +41,8 @@ def schema() -> Schema:
         Abort,
         NetworkFields,
         TopFields,
+        PortableFields,
+        PortableStepFields,
         ToolkitFields,
         WorkloadFields,
         Is,
@@ -56,6 +59,8 @@ def schema() -> Schema:
     _add_descriptions(defs, model_by_def_name)
     _allow_short_forms(defs, fault_classes, predicate_classes, def_names)
     defs["that"] = _condition_schema(predicate_classes, def_names)
+    for model, portable in ((StepFields, PortableStepFields), (TopFields, PortableFields)):
+        defs[def_names[model]]["properties"] |= defs.pop(def_names[portable])["properties"]
     defs["step"] = _step_schema(defs.pop(def_names[StepFields]), fault_classes, def_names)
     defs["expectation"] = _expectation_schema(defs.pop(def_names[ExpectationFields]))
     top = defs.pop(def_names[TopFields])

@@ -12,14 +12,17 @@ from runner.scenario.document.chaostoolkit_settings import ToolkitFields
 from runner.scenario.document.top_level import TopFields
 from runner.scenario.model import Abort, StepFields, ThatField
 from runner.scenario.networks.network_fields import NetworkFields
+from runner.scenario.portable.fields import PortableFields
 from runner.scenario.workloads.workload_fields import WorkloadFields
 
 
-class ScenarioFields(TopFields):
+class ScenarioFields(PortableFields, TopFields):
     """The top-level keys of a scenario file."""
 
     seatrial: Literal[1, 2]
-    """Version of the scenario format. Format 2 applies the standard checks, and format 1 only ``expect``."""
+    """Version of the scenario format. Format 2 applies the standard checks, and format 1 only ``expect``,
+    unless the run records a crash, a conflict or a lost write.
+    """
     network: str | NetworkFields
     """Network under test, or the path of a file that describes it."""
     parameters: dict[str, Any] | None = None

@@ -29,7 +29,12 @@ from runner.scenario.standard.deadline import deadline_of
 
 
 def agree(scenario: Scenario) -> Iterator[Condition]:
-    """Compare every point, and the heights of nodes that report no head."""
+    """Compare every point, and the heights of nodes that report no head.
+
+    If the blocks are declared ``random``, two miners may find a block at once. Competing branches of up to
+    two blocks then pass, provided that their last common block was mined after the fault. The trial waits
+    until one branch has won, or the fork has become a violation.
+    """
     if not has_peers(scenario.network):
         return
     groups = queries_by_group(scenario.network).values()
@@ -85,7 +90,11 @@ def _paced(derived: Derived, fact: str) -> Duration | None:
 
 
 def no_conflict(scenario: Scenario) -> Iterator[Condition]:
-    """Compare the finalized blocks that have a hash."""
+    """Compare the finalized blocks that have a hash.
+
+    The signs of a conflict that polls of ``finalized`` cannot show are listed under
+    [never_back](#nodes-that-report-no-final-block). A waiver of ``never_back`` does not cover them.
+    """
     dated = (one for one in dated_waivers(scenario, "no_conflict") if one.fact in ("", "finalized"))
     if waivers := tuple((one.steps, one.nodes) for one in dated):
         return on_fact(scenario, NoOtherConflict, "finalized", points_in, waivers=waivers)
@@ -93,7 +102,75 @@ def no_conflict(scenario: Scenario) -> Iterator[Condition]:
 
 
 def never_back(scenario: Scenario) -> Iterator[Condition]:
-    """Watch ``finalized``, or else a durable ``height``."""
+    """Watch ``finalized``, or else a durable ``height``.
+
+    On a chain with finality, losing the whole chain is a rollback. A block that was missing for a while, but
+    is back at the end, passes. To forbid that too, expect ``always: prefix_intact``.
+
+    ### Old final blocks
+
+    With a [query by ``$height``](../observing.md#blocks-by-their-height) for ``finalized``, Seatrial reads
+    each node's last final block from before each fault again. At the end of the run it reads a few other
+    heights, including those that a poll found missing. It can miss a hole between those heights. A node may
+    name a new final block 5 s before it serves the block by height.
+
+    - Another block at a final height is a rollback and a conflict.
+    - A reported block that is missing at the end is a rollback if the node serves an older one, unless a
+      fault has wiped the node.
+    - If the node serves no older block either, it may prune, and ``older final blocks`` are listed as not
+      checked.
+
+    Without such a query, ``older final blocks`` are always listed as not checked. A query that gives only
+    ``head`` also reads the last final block from before each fault, but finds a loss only if both facts give
+    a block the same number and hash.
+
+    ### Nodes that report no final block
+
+    A node that has lost its chain may report no ``finalized`` until a new chain has outgrown the old one.
+    ``never_back`` and ``no_conflict`` allow such gaps for up to half of the run, besides the time in which
+    the node is down or its disk is stalled. They look for the loss in other facts:
+
+    - A node's ``head`` replaces a block that the node had reported as ``finalized``: a rollback. It is also a
+      conflict if the node reports that height as final, or if all nodes replace one after they restart
+      together.
+    - All nodes restart below their final block, and finalize a chain whose ``head`` differs at several
+      heights, beginning with a final one: a rollback and a conflict.
+    - All nodes restart at least three blocks below their final block, and ``height`` suggests that they [made
+      those blocks again](#chains-without-finality), but no hash confirms or refutes that: unknown, because a
+      slow replay looks the same.
+    - ``finalized`` falls to height 0 without a hash, and no fault has wiped the node: a rollback.
+
+    These signs, and a replaced block, also count for ``never_back`` and ``no_conflict`` in your own
+    ``expect``, but there you must allow the gaps with ``missing``. If ``finalized`` counts epochs or slots,
+    its hash must match a ``head`` to give the final block's height.
+
+    ### Killed Ethereum clients
+
+    After SIGKILL, geth and Lodestar restart from an older final block. Their [presets](#presets), ``geth``
+    and ``beacon``, declare ``volatile_finality``, which lets ``finalized`` fall in two cases:
+
+    - In a node's first report after a kill, a forced stop or a power loss.
+    - At an execution client, while its killed beacon node catches up. This needs
+      [participants](../participants.md).
+
+    The node must regain its height within the deadline after the last fault. A replaced block, a [lost
+    chain](#chains-without-finality) and a fall after a graceful stop remain violations. A ``never_back`` in
+    your own ``expect`` has neither allowance.
+
+    ### Skipped blocks
+
+    ``volatile_finality`` and a waiver with ``steps`` let a node skip blocks as it catches up, unless every
+    node ends without one of its final blocks. A waiver covers only its ``nodes`` and its steps, and
+    ``volatile_finality`` only a block that the node last served before a kill. The result is unknown if
+    something else may have caused the hole:
+
+    - The node also restarted in another step since it last served the block.
+    - A poll found the block missing before the kill or the waived step. The polls read a node's newest final
+      blocks every second or two, so a loss just before the kill can count as the kill's.
+    - The node serves a block between the hole and its last final block before the restart, and was not seen
+      to resume from below the hole.
+    - The node kept running, and a step without the waiver may have taken the block.
+    """
     deadline = Duration(deadline_of(scenario).seconds)
     resuming = tuple(
         name
@@ -115,7 +192,22 @@ def _durable_facts(queries: tuple[Observe, ...]) -> frozenset[str]:
 
 
 def keeps_chain(scenario: Scenario) -> Iterator[Condition]:
-    """Stand in for ``never_back`` where no block is final."""
+    """Stand in for ``never_back`` where no block is final.
+
+    ### Chains without finality
+
+    A proof-of-work chain has no block that ``never_back`` could protect. This check examines each time at
+    which all nodes were down together. A graceful restart may take only the last two blocks. A crash may take
+    unflushed blocks, but must leave more than a quarter of the chain. A wipe, a power loss or another disk
+    fault excuses the loss. If your node flushes so rarely that a young chain is normally lost, waive the
+    check with ``steps: kill``.
+
+    A node may start low and replay its disk. Seatrial tells that from a new chain by the hashes of ``head``.
+    With only ``height``, blocks count as replayed if they come back 1.5 times as fast as they were made.
+    After a graceful restart, that must also be true of the last three reported heights that had to survive.
+    The polls cannot show a smaller loss, so the verdict then lists ``last blocks`` as not checked. If all
+    nodes restart again before they have their former height, they still owe those blocks.
+    """
     waived_by = {
         one.source
         for one in waivers_of(scenario)

@@ -1,4 +1,23 @@
-"""The recovery deadline and the failover limit of a scenario."""
+"""The recovery deadline and the failover limit of a scenario.
+
+Unless ``recovery`` sets it, the deadline is the longest of these:
+
+- The preset's deadline, or 90 s if no preset has one.
+- Six times the longest normal pause between two blocks, measured before the faults.
+- An explicit ``ready.within``.
+
+If blocks come at random, the steady state lasts for 64 of them, or at most three minutes. Deadlines then
+differ by about an eighth between trials. Setting ``recovery`` skips this wait.
+
+The failover limit is a third of the deadline. If ``recovery`` shortens the deadline, the limit stays at a
+third of the default deadline, but never exceeds ``recovery``. With a default of 90 s, the limit is 60 s for
+``recovery: 180s``, 30 s for ``45s``, and 20 s for ``20s``. Some protocols need more: with its default
+``net_ticktime``, RabbitMQ 3.10 may serve no reconnecting client for 75 s after a node falls silent.
+
+``seatrial run``, ``seatrial replay`` and ``seatrial.run`` watch the last recovery until the deadline, and
+about three blocks longer. Every other recovery is watched until the checks have held for about 5 s and one
+more block. The standard gate watches a whole deadline in its scenario ``relapse``.
+"""
 
 from __future__ import annotations
 

@@ -26,7 +26,13 @@ def health_facts(network: Network) -> dict[str, list[str]]:
 
 
 def healthy(scenario: Scenario) -> Iterator[Condition]:
-    """Require each health fact of the nodes that had it in order."""
+    """Require each health fact of the nodes that had it in order.
+
+    A health fact applies in a group if it was in order at most of its nodes, or at exactly those with voting
+    power. Otherwise it may be a role that moves, and the verdict lists it as not checked. A flicker does not
+    count if the fact was in order for most of the last 4 s. A node that a step has removed from the validator
+    set owes neither health nor proposals.
+    """
     exceptions, group_count = scenario.derived.healthy, len(queries_by_group(scenario.network))
     for fact, groups in health_facts(scenario.network).items():
         if exceptions is None or fact in exceptions:
@@ -50,7 +56,26 @@ def proposer_facts(network: Network) -> tuple[str, str] | None:
 
 
 def proposes(scenario: Scenario) -> Iterator[Condition]:
-    """Require further blocks of the proposers that took turns in the steady state."""
+    """Require further blocks of the proposers that took turns in the steady state.
+
+    The fact ``block_proposer`` or ``proposer`` must be in the same query as the block's ``head``, ``height``
+    or ``finalized``. It must name who made that block, not whose turn it is. The verdict names the node if
+    the value is its name or address, or its fact ``id`` or ``address``.
+
+    The steady state watches the turns for up to 20 s. After each fault, the run waits until all those
+    proposers have had a block, which does not count as recovery time. Once the deadline has passed, a missing
+    validator violates the check if chance explains its absence less than once in 1000 times. If the proposers
+    kept a fixed order and have equal stakes, four missed rounds do.
+
+    Proposals are listed as not checked in these cases:
+
+    - One leader makes all blocks, the chain is too slow to show its turns, or there are more proposers than
+      nodes, or more than 16. For Ethereum, expect [proposed](predicates.md#proposed).
+    - A node with voting power was never seen to propose.
+    - New proposers have replaced the missing ones.
+    - Chance can still explain the absence 60 s after the deadline.
+    - A proposer was not seen, and the polls skip blocks. Poll more often than blocks arrive.
+    """
     derived, facts = scenario.derived, proposer_facts(scenario.network)
     if not (facts and has_peers(scenario.network)):
         return

@@ -69,7 +69,41 @@ def _appending(scenario: Scenario) -> Iterator[Workload]:
 
 
 def available(scenario: Scenario) -> Iterator[Condition]:
-    """Require the workloads, and the most final fact that has to rise, of a healthy quorum."""
+    """Require the workloads, and the most final fact that has to rise, of a healthy quorum.
+
+    The quorum follows the nodes' [voting power](../roles.md#voting-power). A quorum that is still recovering
+    from an earlier fault gets the whole deadline instead of the failover limit.
+
+    ### Open outages
+
+    An outage may still be open when its fault is due to end:
+
+    - If the fault's ``for`` is in failovers, the fault continues until the quorum works again, or the outage
+      has passed the limit.
+    - With any other duration, the fault ends on time. The verdict says that availability was not shown, and
+      does not print ``quorum available``.
+
+    If a target restarts under a fault in failovers, the fault continues for half a limit after that start-up,
+    which lasts until the node is ready and responds. Some healthy nodes, such as etcd's, do neither without
+    peers. So a fault is extended by at most one deadline or two limits, whichever is longer, and the verdict
+    then lists the start-up as not checked. Such a silence does not count towards the gaps that a standard
+    check allows.
+
+    Any fault ends on time if it rolls, flaps or heals gradually, or if another step with a fixed time is due.
+
+    ### Ordinary links
+
+    A link fault excuses no outage as long as each direction of the link stays *ordinary*:
+
+    - ``delay`` plus ``jitter`` is at most 250 ms.
+    - ``loss`` and ``corrupt`` together are at most 5%.
+    - ``rate`` is at least 100 Mbit/s.
+    - ``duplicate`` and ``reorder`` may have any value.
+
+    Overlapping faults and the network's own ``links`` add up. A setting that the faults leave as the network
+    has it is always ordinary. A quorum on such links must work within the failover limit. On worse links, an
+    outage is [not checked](#causes-of-not-checked).
+    """
     network, deadline = scenario.network, deadline_of(scenario)
     rising = (check for fact in ("finalized", "height") for check in on_fact(scenario, Progress, fact))
     lasting = [waiver for waiver in waivers_of(scenario) if is_lasting(waiver)]

@@ -1,4 +1,8 @@
-"""Whether the quorum of a network follows the voting power that its nodes report."""
+"""Whether the quorum of a network follows the voting power that its nodes report.
+
+The power is read once, in the steady state, and the targets are then selected again. Equal powers count as 1.
+If ``pick: f`` then selects no voter, as among three validators, the step counts all nodes equally.
+"""
 
 from __future__ import annotations
 

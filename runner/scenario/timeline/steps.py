@@ -241,16 +241,13 @@ def _check_step(
         # A misspelt key counts as set, so that it is not also reported as missing.
         return key in raw or (has_unknown_keys and misspelt(key, raw, [*STEP_KEYS, *context.faults]))
 
-    if context.format == 1 and not is_set("at") and not is_set("when"):
-        text = "a step needs 'at' (a start time) or 'when' (a predicate, with 'within')"
-        context.report.add(loc, f"{text}; with 'seatrial: 2', it would follow the step above it")
     if "when" in raw and not is_set("within"):
         report_key("when", "'when' needs 'within': the maximum time to wait for the condition")
     if "within" in raw and "when" not in raw:
         report_key("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
     if fault_class is not None:
         _check_keys_for_fault(raw, kind, fault_class, is_set, report_key)
-    _check_modifiers(fields, raw, report_key, may_await_recovery=context.format > 1)
+    _check_modifiers(fields, raw, report_key)
 
 
 def _check_keys_for_fault(
@@ -297,11 +294,7 @@ def _check_keys_for_fault(
 
 
 def _check_modifiers(
-    fields: StepFields,
-    raw: Mapping[str, Any],
-    report_key: Callable[[str, str], None],
-    *,
-    may_await_recovery: bool,
+    fields: StepFields, raw: Mapping[str, Any], report_key: Callable[[str, str], None]
 ) -> None:
     """Check modifiers that exclude or require each other."""
     for modifier, other in (
@@ -314,8 +307,7 @@ def _check_modifiers(
         if modifier in raw and other in raw:
             report_key(other, f"'{modifier}' and '{other}' cannot be combined in one step")
     if fields.roll is not None:
-        has_both = fields.roll.every is not None and fields.roll.next is not None
-        if has_both or (fields.roll.awaits_recovery and not may_await_recovery):
+        if fields.roll.every is not None and fields.roll.next is not None:
             report_key(
                 "roll", "'roll' needs either an interval ('roll: 10s') or 'next' (a predicate) with 'within'"
             )

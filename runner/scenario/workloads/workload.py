@@ -56,7 +56,7 @@ _NAMED = re.compile(r"\$([a-z][a-z0-9_]*)")
 
 @dataclass(frozen=True)
 class WorkloadPreset:
-    """A preset's write and read-back requests. ``tried`` is a key of ``observe.TEST_LEVELS``."""
+    """A preset's write and read-back requests. ``tried`` is a key of ``TEST_LEVELS``."""
 
     name: str
     about: str

@@ -13,8 +13,8 @@ from pydantic import BeforeValidator, Field, model_validator
 
 from faults.agent.workload.register_operations import MAX_KEYS
 from faults.fields import NUMBER, Duration, DurationField, SetField, Values, format_value, problem
-from runner.networks.config import SecretFields
 from runner.networks.description import NAME_END, Argument, PortField
+from runner.networks.secret_fields import SecretFields
 from runner.networks.tls import TlsField
 from runner.scenario.model import NameField
 from runner.workload.config import ExpectedValue, SuccessCondition
@@ -172,6 +172,7 @@ class SendFields(RequestFields):
 
     Requests can use ``$key`` (a unique alphanumeric key), ``$key_base64``, ``$key_hex``, ``$number`` (a
     sequence number) and ``$word`` (a random value from the seed). Write ``$$`` for a literal dollar sign.
+    ``$number`` counts from 0 at each node, so only the key is unique in the run.
 
     A ``program`` reads the lines ``send KEY NUMBER WORD`` and ``find KEY`` on stdin. It replies with ``KEY
     ok``, ``KEY refused WHY``, ``KEY unknown WHY``, ``KEY found``, ``KEY missing`` or ``KEY twice``.
@@ -220,11 +221,14 @@ class LookupFields(ReadFields):
 
     A key is missing after status 404 or 410, a failed ``ok``, a JSON-RPC result of ``null`` or ``false``, an
     error such as "key not found", or the error that the node returned for a key that was never written. After
-    any other failure, it is unknown whether the key is present.
+    any other failure, it is unknown whether the key is present. If a ``command`` exits with 0 for a key that
+    was never written, its exit code 1 is such a failure.
     """
 
     within: DurationField = Duration(30)
-    """How long a missing write may take to appear."""
+    """How long a missing write may take to appear. A last round of lookups follows. It may take as long
+    again, or 0.2 s per key up to five minutes.
+    """
     coded: Literal["base64", "hex"] | None = None
     """Encoding in which blocks are searched for keys, in addition to plain text."""
     behind: Annotated[int, Field(ge=0, le=10_000)] = 0
@@ -311,7 +315,9 @@ class WorkloadFields(Values):
     """Reads and compare-and-sets of a few shared keys for ``linearizable``."""
     contracts: bool | None = None
     """With the preset ``evm``: also deploy and call contracts, and compare how the nodes and versions execute
-    them. Default: true in the standard gate, otherwise false.
+    them. Up to three nodes receive these transactions, besides ``rate``. They use under a million gas a
+    second, and each deployment needs a block with room for 1.7 million. Default: true in the standard gate,
+    otherwise false.
     """
     rate: RateField | None = None
     """Total request rate across all nodes. Default: ``10/s``."""

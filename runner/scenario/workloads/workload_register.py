@@ -81,7 +81,10 @@ def _merge_with_preset(
             register = replace(register, read=read, value=value, revision=revision)
     elif not (preset or send.program):
         context.report.add(
-            loc, "'register' needs 'read': the request that returns the value of '$key'", key=True
+            loc,
+            "'register' needs 'read': the request that returns the value of '$key'",
+            key=True,
+            needs=("read",),
         )
     if fields.cas:
         register = replace(register, cas=_read_register_request("cas", fields.cas, raw, send, loc, context))
@@ -100,7 +103,11 @@ def reject_register_variables(
     used = {name for request in requests for name in _variables(request)}
     register_variables = used.intersection(VARIABLES)
     for name in sorted(register_variables.difference(known)):
-        context.report.add(loc, f"'${name}' is neither a parameter nor a node variable, and needs 'register'")
+        context.report.add(
+            loc,
+            f"'${name}' is neither a parameter nor a node variable, and needs 'register'",
+            needs=("register",),
+        )
 
 
 def _read_register_request(

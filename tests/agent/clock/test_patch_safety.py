@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from faults.agent.clock import Keeper
 from faults.agent.clock.errors import ProcessGone
+from faults.agent.clock.tracer_client import TracerClient
 from faults.agent.clock.vdso_patch import Target, patch_plan
 from tests import world_readable_checkout
 from tests.builders.clock_lab import HOUR, Node, compiled, end, members, needs_clock, start, untouched, waited
@@ -29,8 +29,8 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def clock_tracer() -> Iterator[Keeper]:
-    clock_tracer = Keeper()
+def clock_tracer() -> Iterator[TracerClient]:
+    clock_tracer = TracerClient()
     yield clock_tracer
     clock_tracer.close()
 
@@ -50,7 +50,7 @@ def run() -> Iterator[object]:
 
 @pytest.mark.parametrize("signals", ["0", "1"], ids=["quiet", "pelted-with-signals"])
 def test_threads_that_read_the_clock_continuously_survive_patching_and_never_see_a_torn_time(
-    folder: Path, clock_tracer: Keeper, run, signals: str
+    folder: Path, clock_tracer: TracerClient, run, signals: str
 ) -> None:
     node = run(compiled(folder, "hammer"), "4", signals)
     assert node.line() == "ready"
@@ -75,7 +75,7 @@ def test_threads_that_read_the_clock_continuously_survive_patching_and_never_see
     assert wrong == 0
 
 
-def test_patching_never_interrupts_sleeping_threads(folder: Path, clock_tracer: Keeper, run) -> None:
+def test_patching_never_interrupts_sleeping_threads(folder: Path, clock_tracer: TracerClient, run) -> None:
     node = run(compiled(folder, "sleepers"))
     assert node.line() == "ready"
     for _ in range(60):
@@ -87,7 +87,7 @@ def test_patching_never_interrupts_sleeping_threads(folder: Path, clock_tracer: 
 
 
 def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(
-    folder: Path, clock_tracer: Keeper, run
+    folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     """Most threads are stopped inside the injected code; they are single-stepped out of it."""
     node = run(compiled(folder, "hammer"), "4", "0", "20", "200")  # it stands still between two readings
@@ -120,7 +120,9 @@ while True:
 """
 
 
-def test_children_forked_during_patching_neither_crash_nor_keep_the_skew(clock_tracer: Keeper, run) -> None:
+def test_children_forked_during_patching_neither_crash_nor_keep_the_skew(
+    clock_tracer: TracerClient, run
+) -> None:
     node = run("python3", "-c", FORKS)
     node.line()
     for _ in range(15):
@@ -137,17 +139,17 @@ def test_children_forked_during_patching_neither_crash_nor_keep_the_skew(clock_t
 
 ABANDON = """
 import sys
-from faults.agent.clock import Keeper
-keeper = Keeper()
-print(keeper.pid, flush=True)
+from faults.agent.clock.tracer_client import TracerClient
+tracer = TracerClient()
+print(tracer.pid, flush=True)
 while True:
-    keeper.set("a", int(sys.argv[1]), {"offset_ns": 3600 * 10**9})
-    keeper.set("a", int(sys.argv[1]), None)
+    tracer.set("a", int(sys.argv[1]), {"offset_ns": 3600 * 10**9})
+    tracer.set("a", int(sys.argv[1]), None)
 """
 
 
 def test_traced_process_survives_if_its_tracer_is_repeatedly_killed_while_patching(
-    folder: Path, clock_tracer: Keeper, run
+    folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     node = run(compiled(folder, "hammer"), "3", "1")
     assert node.line() == "ready"
@@ -173,8 +175,8 @@ def test_traced_process_survives_if_its_tracer_is_repeatedly_killed_while_patchi
 INSIDE = """
 import os, subprocess, sys, time
 sys.path.insert(0, {root!r})
-from faults.agent.clock import Keeper
-keeper = Keeper()
+from faults.agent.clock.tracer_client import TracerClient
+tracer = TracerClient()
 node = subprocess.Popen(["unshare", "-n", "sh", "-c", "while read x; do date +%s; done"],
                         stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 def ask():
@@ -182,12 +184,12 @@ def ask():
     return int(node.stdout.readline())
 ask()
 inode = os.stat(f"/proc/{{node.pid}}/ns/net").st_ino
-done = keeper.set("a", inode, {{"offset_ns": 3600 * 10**9}})
+done = tracer.set("a", inode, {{"offset_ns": 3600 * 10**9}})
 assert done["problems"] == [], done
 assert abs(ask() - time.time() - 3600) < 5
-assert keeper.set("a", inode, None)["restored"]
+assert tracer.set("a", inode, None)["restored"]
 assert abs(ask() - time.time()) < 5
-keeper.close()
+tracer.close()
 node.stdin.close(); node.wait()
 print("good", os.getuid())
 """
@@ -222,7 +224,7 @@ def test_clock_skew_works_unprivileged_inside_a_user_namespace() -> None:
 
 
 def test_thread_stopped_inside_the_patched_bytes_is_relocated(
-    folder: Path, clock_tracer: Keeper, run
+    folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     """The test stops the thread at the second instruction, which almost never happens by chance."""
     from faults.agent.clock import ptrace_stops

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from faults.agent.skew_formula import compile_skew, offset_at, skewed_time
+from faults.agent.clock.skew_formula import compile_skew, offset_at, skewed_time
 from faults.model import ClockCondition
 
 AHEAD_NS = 1_795_000_000 * 10**9

@@ -13,9 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from faults.agent.clock import Keeper, Refusal
+from faults.agent.clock.errors import Refusal
 from faults.agent.clock.skew_parameters import Line
 from faults.agent.clock.tracer import TracerService
+from faults.agent.clock.tracer_client import TracerClient
 from faults.agent.clock.vdso_patch import Target, patch_plan
 from faults.agent.kernel.syscalls import setns
 from tests.builders.clock_lab import (
@@ -43,8 +44,8 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.fixture
-def clock_tracer() -> Iterator[Keeper]:
-    clock_tracer = Keeper()
+def clock_tracer() -> Iterator[TracerClient]:
+    clock_tracer = TracerClient()
     yield clock_tracer
     clock_tracer.close()
 
@@ -87,7 +88,7 @@ LINES = {
 @pytest.mark.parametrize("options", [(), ("-static",)], ids=["dynamic", "static"])
 @pytest.mark.parametrize("name", LINES)
 def test_every_wall_clock_function_is_skewed_and_restored(
-    folder: Path, clock_tracer: Keeper, run, name: str, options: tuple[str, ...]
+    folder: Path, clock_tracer: TracerClient, run, name: str, options: tuple[str, ...]
 ) -> None:
     line = LINES[name]
     node = run(compiled(folder, "shows", *options))
@@ -108,7 +109,7 @@ def test_every_wall_clock_function_is_skewed_and_restored(
 
 
 def test_clock_skew_does_not_affect_an_observer_command_that_runs_alongside_the_node(
-    folder: Path, clock_tracer: Keeper, run
+    folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     auxiliary = run(compiled(folder, "shows"), SEATRIAL_BESIDE="1")
     assert clock_tracer.set("a", auxiliary.inode, {"offset_ns": HOUR})["pids"] == []
@@ -144,14 +145,14 @@ def test_clock_measurement_skips_the_process_of_an_observer_command(folder: Path
     assert [row["pid"] for row in rows] == [node.pid]
 
 
-def test_skew_applies_to_a_musl_program(folder: Path, clock_tracer: Keeper, run) -> None:
+def test_skew_applies_to_a_musl_program(folder: Path, clock_tracer: TracerClient, run) -> None:
     node = run(compiled(folder, "shows", "-static", compiler="musl-gcc"))
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask(), Line(HOUR))
 
 
 def test_skew_updates_apply_immediately_even_when_the_ring_buffer_wraps(
-    folder: Path, clock_tracer: Keeper, run
+    folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     node = run(compiled(folder, "shows"))
     for i in range(11):
@@ -168,7 +169,7 @@ INTERPRETERS = {
 
 @pytest.mark.parametrize("language", INTERPRETERS)
 def test_clock_skew_applies_to_programs_in_interpreted_languages(
-    clock_tracer: Keeper, run, language: str
+    clock_tracer: TracerClient, run, language: str
 ) -> None:
     argv = INTERPRETERS[language]
     if shutil.which(argv[0]) is None:
@@ -182,7 +183,7 @@ def test_clock_skew_applies_to_programs_in_interpreted_languages(
     assert untouched(node.pid)
 
 
-def test_skew_applies_to_a_go_program(tmp_path: Path, clock_tracer: Keeper, run) -> None:
+def test_skew_applies_to_a_go_program(tmp_path: Path, clock_tracer: TracerClient, run) -> None:
     go = shutil.which("go") or "/usr/local/go/bin/go"
     if not os.path.exists(go):
         pytest.skip("go is not installed")
@@ -205,7 +206,9 @@ def test_skew_applies_to_a_go_program(tmp_path: Path, clock_tracer: Keeper, run)
 # -- following
 
 
-def test_skew_and_its_updates_carry_across_fork_and_exec(folder: Path, clock_tracer: Keeper, run) -> None:
+def test_skew_and_its_updates_carry_across_fork_and_exec(
+    folder: Path, clock_tracer: TracerClient, run
+) -> None:
     node = run(compiled(folder, "shows"))
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     assert_all_clocks(node.ask("f"), Line(HOUR))
@@ -222,7 +225,7 @@ def test_skew_and_its_updates_carry_across_fork_and_exec(folder: Path, clock_tra
     assert_all_clocks(node.ask(), Line())
 
 
-def test_short_lived_children_of_a_shell_never_see_the_real_time(clock_tracer: Keeper, run) -> None:
+def test_short_lived_children_of_a_shell_never_see_the_real_time(clock_tracer: TracerClient, run) -> None:
     node = run("sh", "-c", "echo 1; while read x; do for i in 1 2 3 4 5; do date +%s%N; done; done")
     node.line()
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
@@ -236,7 +239,7 @@ def test_short_lived_children_of_a_shell_never_see_the_real_time(clock_tracer: K
 
 
 def test_clock_measurement_never_reports_a_process_as_unskewed_while_the_process_calls_exec(
-    clock_tracer: Keeper, run
+    clock_tracer: TracerClient, run
 ) -> None:
     node = run("sh", "-c", "echo 1; while :; do /bin/true; done")
     node.line()
@@ -260,7 +263,7 @@ sys.stdin.read()
 """
 
 
-def test_double_forked_children_are_found_and_restored(clock_tracer: Keeper, run) -> None:
+def test_double_forked_children_are_found_and_restored(clock_tracer: TracerClient, run) -> None:
     node = run("python3", "-c", DAEMONS)
     assert node.line() == "ready"
     all_pids = sorted(members(node.inode))
@@ -279,7 +282,7 @@ def test_double_forked_children_are_found_and_restored(clock_tracer: Keeper, run
 
 
 def test_process_traced_before_it_calls_exec_starts_with_a_skewed_clock(
-    folder: Path, clock_tracer: Keeper
+    folder: Path, clock_tracer: TracerClient
 ) -> None:
     """Start the process as the agent starts a node: fork, wait on a pipe, exec."""
     program = compiled(folder, "shows")
@@ -304,7 +307,7 @@ def test_process_traced_before_it_calls_exec_starts_with_a_skewed_clock(
 
 
 def test_clearing_a_nodes_skew_also_restores_the_clock_of_its_adopted_process(
-    clock_tracer: Keeper, folder: Path, run
+    clock_tracer: TracerClient, folder: Path, run
 ) -> None:
     node = run(compiled(folder, "shows"))
     clock_tracer.adopt("a", node.pid, {"offset_ns": HOUR})
@@ -313,7 +316,7 @@ def test_clearing_a_nodes_skew_also_restores_the_clock_of_its_adopted_process(
     assert untouched(node.pid)
 
 
-def test_two_nodes_are_skewed_independently(folder: Path, clock_tracer: Keeper, run) -> None:
+def test_two_nodes_are_skewed_independently(folder: Path, clock_tracer: TracerClient, run) -> None:
     a, b = run(compiled(folder, "shows")), run(compiled(folder, "shows"))
     clock_tracer.set("a", a.inode, {"offset_ns": HOUR})
     clock_tracer.set("b", b.inode, {"offset_ns": -HOUR})
@@ -331,7 +334,7 @@ def state(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
 
-def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, clock_tracer: Keeper, run) -> None:
+def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, clock_tracer: TracerClient, run) -> None:
     node = run(compiled(folder, "shows"))
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
     for _ in range(3):
@@ -346,7 +349,7 @@ def test_sigstop_and_sigcont_work_normally_under_skew(folder: Path, clock_tracer
 
 
 def test_stopped_process_stays_stopped_when_skewed_and_restored(
-    folder: Path, clock_tracer: Keeper, run
+    folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     node = run(compiled(folder, "shows"))
     os.kill(node.pid, signal.SIGSTOP)
@@ -367,7 +370,7 @@ def test_stopped_process_stays_stopped_when_skewed_and_restored(
 
 
 def test_traced_process_receives_signals_and_its_parent_gets_the_exit_status(
-    clock_tracer: Keeper, run
+    clock_tracer: TracerClient, run
 ) -> None:
     code = (
         "import signal,sys,time\nsignal.signal(signal.SIGUSR1, lambda *a: print('usr1', flush=True))\n"
@@ -392,7 +395,7 @@ def test_traced_process_receives_signals_and_its_parent_gets_the_exit_status(
 
 
 def test_program_that_reads_the_clock_by_raw_system_call_is_reported(
-    folder: Path, clock_tracer: Keeper, run
+    folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     node = run(compiled(folder, "rawly", "-static", "-nostdlib", "-fno-stack-protector"))
     done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
@@ -402,7 +405,7 @@ def test_program_that_reads_the_clock_by_raw_system_call_is_reported(
     assert (row["covered"], row["offset_ns"]) == (False, 0)
 
 
-def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(clock_tracer: Keeper, run) -> None:
+def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(clock_tracer: TracerClient, run) -> None:
     node = run("sleep", "60")
     offset = patch_plan().patches[0].at
     with Target(node.pid) as target:
@@ -419,7 +422,7 @@ def test_vdso_patched_by_another_tool_is_refused_and_left_unchanged(clock_tracer
 
 @pytest.mark.parametrize("line", [None, {"offset_ns": -HOUR}], ids=["restored", "bent anew"])
 def test_tracer_reports_a_process_whose_clock_patch_was_removed_by_another_program(
-    clock_tracer: Keeper, run, line: dict[str, int] | None
+    clock_tracer: TracerClient, run, line: dict[str, int] | None
 ) -> None:
     node, other = run("sleep", "60"), run("sleep", "60")
     for name, one in (("a", node), ("b", other)):
@@ -432,7 +435,7 @@ def test_tracer_reports_a_process_whose_clock_patch_was_removed_by_another_progr
     assert untouched(node.pid)
 
 
-def test_already_traced_process_is_refused(clock_tracer: Keeper, run) -> None:
+def test_already_traced_process_is_refused(clock_tracer: TracerClient, run) -> None:
     from faults.agent.clock.ptrace_stops import Tracer, seize
 
     node = run("sleep", "60")
@@ -447,7 +450,7 @@ def test_already_traced_process_is_refused(clock_tracer: Keeper, run) -> None:
     assert clock_tracer.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
 
 
-def test_tracer_rejects_invalid_requests_and_keeps_running(clock_tracer: Keeper) -> None:
+def test_tracer_rejects_invalid_requests_and_keeps_running(clock_tracer: TracerClient) -> None:
     with pytest.raises(Refusal, match="unknown clock skew parameter 'offset'"):
         clock_tracer.set("a", 1, {"offset": 3})
     with pytest.raises(Refusal, match="a shares the agent's own network namespace"):
@@ -463,7 +466,7 @@ def test_tracer_rejects_invalid_requests_and_keeps_running(clock_tracer: Keeper)
 
 def test_new_tracer_restores_the_clock_after_the_previous_one_is_killed(folder: Path, run) -> None:
     node = run(compiled(folder, "shows"))
-    first = Keeper()
+    first = TracerClient()
     first.set("a", node.inode, {"offset_ns": HOUR})
     first.kill()
     waited(iter(lambda: not first.alive(), None))
@@ -471,7 +474,7 @@ def test_new_tracer_restores_the_clock_after_the_previous_one_is_killed(folder: 
         first.set("a", node.inode, None)
     assert first.close()["restored"] is False
     assert_all_clocks(node.ask(), Line(HOUR))
-    second = Keeper()
+    second = TracerClient()
     try:
         (row,) = second.measure("a", node.inode)
         assert abs(row["offset_ns"] - HOUR) < 100_000
@@ -485,7 +488,7 @@ def test_new_tracer_restores_the_clock_after_the_previous_one_is_killed(folder: 
 
 @pytest.mark.parametrize("jumps", [0, 1, 2])
 def test_partial_patch_of_a_killed_tracer_is_completed_or_removed(
-    folder: Path, clock_tracer: Keeper, run, jumps: int
+    folder: Path, clock_tracer: TracerClient, run, jumps: int
 ) -> None:
     node = run(compiled(folder, "shows"))
     with Target(node.pid) as target:
@@ -503,7 +506,7 @@ def test_partial_patch_of_a_killed_tracer_is_completed_or_removed(
 
 def test_closing_the_tracer_restores_all_clocks(folder: Path, run) -> None:
     nodes = [run(compiled(folder, "shows")) for _ in range(3)]
-    clock_tracer = Keeper()
+    clock_tracer = TracerClient()
     for i, node in enumerate(nodes):
         clock_tracer.set(f"n{i}", node.inode, {"offset_ns": HOUR})
     done = clock_tracer.close()
@@ -516,9 +519,9 @@ def test_closing_the_tracer_restores_all_clocks(folder: Path, run) -> None:
 
 HOLDER = """
 import os, sys
-from faults.agent.clock import Keeper
-keeper = Keeper()
-print(keeper.set("a", int(sys.argv[1]), {"offset_ns": 3600 * 10**9})["pids"], keeper.pid, flush=True)
+from faults.agent.clock.tracer_client import TracerClient
+tracer = TracerClient()
+print(tracer.set("a", int(sys.argv[1]), {"offset_ns": 3600 * 10**9})["pids"], tracer.pid, flush=True)
 sys.stdin.read()
 """
 
@@ -544,7 +547,7 @@ def test_tracer_restores_clocks_and_exits_when_its_parent_dies(folder: Path, run
     assert_all_clocks(node.ask(), Line())
 
 
-def test_idle_tracer_never_wakes_up(folder: Path, clock_tracer: Keeper, run) -> None:
+def test_idle_tracer_never_wakes_up(folder: Path, clock_tracer: TracerClient, run) -> None:
     node = run(compiled(folder, "shows"))
     clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from faults.agent.conditions.limits.disk_full import Ballast
+from faults.agent.disks.disk_full import Ballast
 from faults.agent.event_loop import Loop
 from tests.agent.host_agent_client import FoundAgent
 from tests.agent.resource_hogs import group_of

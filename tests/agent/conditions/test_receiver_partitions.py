@@ -138,7 +138,7 @@ def test_loopback_traffic_is_never_cut(ipv4_network: ExternalNetwork, agent: Fou
     agent.change(1, cuts([ipv4_network.names], (0, 0)))
     assert ipv4_network.ask("n1", "n1")
     gets = [{"key": n, "node": n, "port": ipv4_network.ports[n], "path": "/"} for n in ipv4_network.names]
-    responses = agent.ask("fetch", eye=True, gets=gets)
+    responses = agent.ask("fetch", monitor=True, gets=gets)
     assert {k: v["status"] for k, v in responses.items()} == dict.fromkeys(ipv4_network.names, 200)
 
 

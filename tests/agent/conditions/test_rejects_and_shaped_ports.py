@@ -58,7 +58,7 @@ def dial(stage, name, port):
     [("partition", {"shape": "halves"}), ("cut", ONE_WAY), ("cut", {**BOTH_WAYS, "ports": PORT})],
 )
 def test_a_cut_refuses_connections_only_while_it_rejects(stage, kind, fields):
-    probe = {"eye": True, "node": "n1", "to": "n2", "port": fields.get("ports")}
+    probe = {"monitor": True, "node": "n1", "to": "n2", "port": fields.get("ports")}
     assert stage.change(faulted(kind, **fields, reject=True)) == []
     assert dial(stage, "n1", PORT) is ConnectionRefusedError
     assert dial(stage, "n1", OTHER) is (None if "ports" in fields else ConnectionRefusedError)
@@ -87,13 +87,13 @@ def test_a_refusal_passes_the_cut_in_the_opposite_direction(layout):
         agent.change(1, faulted("cut", "n3", between=["n3", "n2"], reject=True).describe())
         assert network.ask("n3", "n2", 0.4) is None
         for a, b in (("n3", "n2"), ("n2", "n3")):
-            assert agent.ask("rejection", eye=True, node=a, to=b)["refused"]
+            assert agent.ask("rejection", monitor=True, node=a, to=b)["refused"]
 
 
 def duplicated(agent, port, pair="n1 n2"):
-    figures = agent.ask("measure", eye=True, pairs=[pair.split()], count=20, over=0.1, port=port)["pairs"][
-        pair
-    ]
+    figures = agent.ask("measure", monitor=True, pairs=[pair.split()], count=20, over=0.1, port=port)[
+        "pairs"
+    ][pair]
     assert figures["received"] == 20
     return figures["duplicated"] > 0
 

@@ -16,7 +16,7 @@ import pytest
 from faults.agent.discovery.container_cgroups import CONTAINER, cgroup_path, container_processes
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import Description, NotFound, find
-from faults.agent.processes.members import ExcludedProcesses
+from faults.agent.kernel.members import ExcludedProcesses
 from tests.agent.fake_containers import FakeContainers
 from tests.agent.host_agent_client import FoundAgent
 from tests.builders.agent_client import Refused
@@ -165,7 +165,7 @@ def test_the_time_as_runc_init_is_no_escape_from_a_fault(agent: FoundAgent) -> N
 
 def observed_states(agent: FoundAgent) -> dict[str, str]:
     """Return the nodes' process states as the monitor reports them."""
-    return dict(agent.ask("processes", eye=True)["nodes"])
+    return dict(agent.ask("processes", monitor=True)["nodes"])
 
 
 @pytest.mark.root
@@ -237,7 +237,7 @@ def test_rediscovery_does_not_rescan_the_hosts_cgroups(
 def test_active_faults_are_reapplied_to_a_replacement_container(agent: FoundAgent, pods: bool) -> None:
     with FakeContainers(3, pods=pods) as network:
         agent.ask("attach", nodes=described(network))
-        agent.ask("watch", eye=True, pairs=[["n1", "n2"], ["n2", "n1"]])
+        agent.ask("watch", monitor=True, pairs=[["n1", "n2"], ["n2", "n1"]])
         state = cuts([["n1"], ["n2"]], (0, 1), (1, 0)) | {"clocks": {"n1": {"offset_s": 3600.0}}}
         agent.change(1, state | {"status": {"n1": {"is": "paused"}}})
         agent.event("paused", node="n1")
@@ -271,7 +271,7 @@ def test_partition_survives_the_replacement_of_all_containers_at_once(agent: Fou
     with FakeContainers(3) as network:
         agent.ask("attach", nodes=described(network))
         agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
-        agent.ask("watch", eye=True, pairs=[["n1", "n2"], ["n2", "n1"]])
+        agent.ask("watch", monitor=True, pairs=[["n1", "n2"], ["n2", "n1"]])
         for pair in (["n1", "n2"], ["n2", "n1"]):
             agent.event("beat", pair=pair, through=False)
         agent.ask("refind", nodes=dict.fromkeys(network.names))

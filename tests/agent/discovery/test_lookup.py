@@ -13,7 +13,7 @@ import pytest
 
 from faults.agent.discovery.location import NodeLocation, namespace_of
 from faults.agent.discovery.lookup import Description, NotFound, find, read_description
-from faults.agent.processes.members import ExcludedProcesses, all_processes
+from faults.agent.kernel.members import ExcludedProcesses, all_processes
 from tests.agent.host_agent_client import FoundAgent
 from tests.builders.agent_client import Refused
 from tests.builders.agent_lab import wait_for

@@ -120,7 +120,7 @@ def test_a_connection_between_hosts_is_reset_at_both_ends(network: ExternalNetwo
 
 def watch(hosts: Pair, *pairs: tuple[str, str]) -> None:
     for agent in hosts:
-        agent.ask("watch", eye=True, pairs=[list(p) for p in pairs], mark="one")
+        agent.ask("watch", monitor=True, pairs=[list(p) for p in pairs], mark="one")
 
 
 def test_cross_host_heartbeats_timestamp_a_cut_with_the_senders_clock(
@@ -155,7 +155,7 @@ def test_sending_host_reports_the_period_in_which_it_sent_all_heartbeats(hosts: 
 def test_reachability_scan_reports_a_cut_at_the_receiving_host(network: ExternalNetwork, hosts: Pair) -> None:
     change(hosts, 1, {"cuts": {"blocks": [["n1"], ["n3"]], "cut": [[0, 1]]}})
     at = time.monotonic() + 1.0
-    request_id = [(agent, agent.send("sweep", eye=True, at=at, mark=7)) for agent in hosts]
+    request_id = [(agent, agent.send("sweep", monitor=True, at=at, mark=7)) for agent in hosts]
     missing = []
     for agent, number in request_id:
         reach = agent.reply(number)["reach"]
@@ -171,12 +171,12 @@ def test_cross_host_connection_is_reported_by_both_agents(network: ExternalNetwo
         client, server = streams.between("n1", "n3", network.addresses["n3"][0])
         ports = client.getsockname()[1], server.getsockname()[1]
         client.sendall(b"x" * 1000)
-        east, west = (agent.ask("sockets", eye=True)["far"] for agent in hosts)
+        east, west = (agent.ask("sockets", monitor=True)["far"] for agent in hosts)
         assert [e[:3] for e in east] == [["n1", "n3", f"{ports[0]}>{ports[1]}"]]
         assert [e[:3] for e in west] == [["n3", "n1", f"{ports[1]}>{ports[0]}"]]
         assert east[0][4] >= 1000
         of = {"blocks": [["n1", "n2"], ["n3"]], "cut": [[0, 1]]}
-        seen = [agent.ask("streams", eye=True, of=of)["streams"] for agent in hosts]
+        seen = [agent.ask("streams", monitor=True, of=of)["streams"] for agent in hosts]
         assert [s[0][:2] for s in seen] == [["n1", "n3"], ["n3", "n1"]]
     finally:
         streams.close()

@@ -49,7 +49,7 @@ def test_bye_request_stops_the_daemon_and_removes_its_state_folder(host: Host) -
     client = host.client()
     assert client.greeting["run"] == RUN
     assert (client.greeting["resumed"], client.greeting["undone"], client.greeting["left"]) == (False, [], [])
-    assert {"daemon", "watcher", "eye"} <= host.processes().keys()
+    assert {"daemon", "watcher", "monitor"} <= host.processes().keys()
     assert client.ask("bye") == {"left": []}
     client.close()
     assert client.process.returncode == 0
@@ -58,15 +58,15 @@ def test_bye_request_stops_the_daemon_and_removes_its_state_folder(host: Host) -
     assert host.heal() == {"undone": [], "left": [], "holder": None}
 
 
-def test_relay_starts_a_daemon_even_if_its_timeout_has_already_expired(tmp_path: Path) -> None:
+def test_proxy_starts_a_daemon_even_if_its_timeout_has_already_expired(tmp_path: Path) -> None:
     code = f"""
 import sys; sys.path.insert(0, {str(AGENT.parents[2])!r})
-from faults.agent.host import relay
+from faults.agent.host import stdio_proxy
 from faults.agent.host.state_folder import StateFolder as Folder
-relay._TIMEOUT_S = 0
-relay.relay(Folder({str(tmp_path / "state")!r}), "test", "")
+stdio_proxy._TIMEOUT_S = 0
+stdio_proxy.run_proxy(Folder({str(tmp_path / "state")!r}), "test", "")
 """
-    client = FoundAgent(folder=str(tmp_path / "state"), relay=[sys.executable, "-E", "-s", "-c", code])
+    client = FoundAgent(folder=str(tmp_path / "state"), proxy=[sys.executable, "-E", "-s", "-c", code])
     assert client.pid
     client.close()
 
@@ -80,7 +80,7 @@ def test_state_folder_is_private_and_its_lock_names_the_holder(host: Host) -> No
     assert holder["pid"] == host.daemon()
 
 
-def test_daemon_outlives_its_relay_and_resumes_the_session(host: Host) -> None:
+def test_daemon_outlives_its_proxy_and_resumes_the_session(host: Host) -> None:
     first = host.client()
     daemon = host.daemon()
     first.cut()
@@ -100,10 +100,10 @@ def test_daemon_is_detached_from_the_terminal_session_and_process_group(host: Ho
     assert os.getpgid(host.daemon()) != os.getpgid(client.process.pid)
 
 
-def test_closing_the_terminal_stops_the_relay_but_not_the_daemon(host: Host) -> None:
+def test_closing_the_terminal_stops_the_proxy_but_not_the_daemon(host: Host) -> None:
     near_end, far_end = os.openpty()
     argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(host.state), "--run", RUN]
-    relay = subprocess.Popen(["setsid", "--ctty", *argv], stdin=far_end, stdout=far_end, stderr=far_end)
+    proxy = subprocess.Popen(["setsid", "--ctty", *argv], stdin=far_end, stdout=far_end, stderr=far_end)
     os.close(far_end)
     os.write(near_end, json.dumps({"id": 1, "do": "hello", "run": RUN}).encode() + b"\n")
     output = b""
@@ -115,7 +115,7 @@ def test_closing_the_terminal_stops_the_relay_but_not_the_daemon(host: Host) -> 
     os.write(near_end, b"\x03")  # Ctrl-C
     time.sleep(0.3)
     os.close(near_end)
-    relay.wait(10)
+    proxy.wait(10)
     assert lives(daemon)
     assert host.client().greeting["resumed"] is True
 
@@ -219,23 +219,23 @@ def test_client_that_does_not_send_hello_first_is_refused(host: Host) -> None:
     assert lives(host.daemon())
 
 
-def test_concurrently_started_relays_share_one_daemon(host: Host) -> None:
+def test_concurrently_started_proxies_share_one_daemon(host: Host) -> None:
     argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(host.state), "--run", RUN]
-    relays = [subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(6)]
+    proxies = [subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(6)]
     try:
         pids = []
-        for relay in relays:
-            assert relay.stdin
-            assert relay.stdout
-            relay.stdin.write(json.dumps({"id": 1, "do": "holder"}).encode() + b"\n")
-            relay.stdin.flush()
-            pids.append(json.loads(relay.stdout.readline())["ok"]["pid"])
+        for proxy in proxies:
+            assert proxy.stdin
+            assert proxy.stdout
+            proxy.stdin.write(json.dumps({"id": 1, "do": "holder"}).encode() + b"\n")
+            proxy.stdin.flush()
+            pids.append(json.loads(proxy.stdout.readline())["ok"]["pid"])
         host.processes()
         assert set(pids) == {host.daemon()}
     finally:
-        for relay in relays:
-            relay.kill()
-            relay.communicate()
+        for proxy in proxies:
+            proxy.kill()
+            proxy.communicate()
 
 
 # --- events

@@ -1,4 +1,4 @@
-"""Faults are undone when the daemon, watchdog, clock tracer or relay is killed at any time."""
+"""Faults are undone when the daemon, watchdog, clock tracer or proxy is killed at any time."""
 
 from __future__ import annotations
 
@@ -19,8 +19,8 @@ import pytest
 from faults.agent.host import heal as heal_module
 from faults.agent.host.state_folder import EVENTS, StateFolder
 from faults.agent.processes.pause_records import undo as undo_stopped
+from faults.agent.server.undo_handlers import undo_all
 from faults.agent.undo import UndoLog, read_open, start_ticks
-from faults.agent.undo_handlers import undo_all
 from tests.agent.daemon_fixtures import RUN, Client, Host, kill, wait_for
 from tests.builders.agent_client import AGENT
 from tests.builders.clock_lab import compiled, end, needs_clock, start, untouched
@@ -169,7 +169,7 @@ def test_watchdog_restores_clocks_when_the_tracer_is_killed_with_the_daemon(
     hurt(host, victims)
     found = host.processes()
     os.kill(found["daemon"], signal.SIGSTOP)  # so that it does not notice
-    kill(found["keeper"], found["daemon"])
+    kill(found["tracer"], found["daemon"])
     assert wait_for(lambda: victims.spoilt() == []), victims.spoilt()
     assert host.ended()
 
@@ -220,7 +220,7 @@ def test_new_daemon_undoes_leftover_faults_before_it_answers_hello(host: Host, v
 
 def test_clocks_are_restored_when_only_the_tracer_is_killed(host: Host, victims: Victims) -> None:
     client = hurt(host, victims)
-    kill(host.processes()["keeper"])
+    kill(host.processes()["tracer"])
     client.change(2)
     for name in "ab":
         assert client.event("clock", node=name, expected_ns=0)["restored"] is True
@@ -250,7 +250,7 @@ def test_idle_daemon_does_not_exit_until_a_slow_heal_after_lease_expiry_has_fini
     host: Host, victims: Victims
 ) -> None:
     client = hurt(host, victims)
-    clock_tracer = host.processes()["keeper"]
+    clock_tracer = host.processes()["tracer"]
     os.kill(clock_tracer, signal.SIGSTOP)  # the heal waits for it
     try:
         client.ask("renew", lease=4.5)
@@ -382,17 +382,17 @@ def one_kill(host: Host, victims: Victims, rng: random.Random) -> str:
         "watcher": ["watcher"],
         "both": ["watcher", "daemon"],
         "both the other way": ["daemon", "watcher"],
-        "with the keeper": ["keeper", "daemon"],
-        "everything": ["watcher", "keeper", "daemon", "eye"],
-        "relay": [],
+        "with the tracer": ["tracer", "daemon"],
+        "everything": ["watcher", "tracer", "daemon", "monitor"],
+        "proxy": [],
     }
     kind = rng.choice(list(kinds))
     time.sleep(rng.choice([0.0, rng.uniform(0, 0.004), rng.uniform(0, 0.06)]))
     kill(*(found[k] for k in kinds[kind] if k in found))
-    if kind == "relay":
+    if kind == "proxy":
         client.cut()
     host.processes()
-    if kind in ("watcher", "relay"):
+    if kind in ("watcher", "proxy"):
         assert host.client().ask("bye") == {"left": []}
     elif kind.startswith(("both", "everything")) and rng.getrandbits(1):
         assert host.client("run-2").ask("bye") == {"left": []}

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from faults.agent.host.local_startup import _lock_folder
 from faults.agent.host.state_folder import StateFolder
-from faults.agent.local_startup import _lock_folder
 from faults.agent.undo import start_ticks
 from runner.networks.agents import state_directories
 from tests.agent.daemon_fixtures import kill, wait_for

@@ -82,7 +82,9 @@ def test_connections_are_attributed_to_nodes_by_owning_process(agent, tmp_path, 
             of = {"blocks": [["p1"], ["p2"]], "cut": [[0, 1], [1, 0]]}
             agent.change(1, {"cuts": of})
             time.sleep(0.5)
-            seen = [agent.ask("streams", eye=True, of=of)["streams"] for _ in range(2) if not time.sleep(0.3)]
+            seen = [
+                agent.ask("streams", monitor=True, of=of)["streams"] for _ in range(2) if not time.sleep(0.3)
+            ]
             sent = [max(acked for *_, acked in streams) for streams in seen]
             assert len(seen[0]) == 2
             assert sent[1] > sent[0]
@@ -98,7 +100,7 @@ def until(so):
 
 
 def edges(agent):
-    return [e[:2] for e in agent.ask("sockets", eye=True)["edges"]]
+    return [e[:2] for e in agent.ask("sockets", monitor=True)["edges"]]
 
 
 @pytest.mark.parametrize("declared", [False, True])

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from faults.agent.monitor.probes.dns import _encode_name, _parse_server
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
 from tests.builders.monitor_lab import Lab, address, possible
 
 pytestmark = [

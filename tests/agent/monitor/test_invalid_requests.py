@@ -41,14 +41,6 @@ REQUESTS = {
     "heights": {"of": {"k": 1}},
     "amend": {"of": {"k": {"pending": "x"}}},
     "fetch  ": {"gets": [{"node": "n0", "port": 1, "grpc": "a.B/C", "message": "AA==", "messages": 1}]},
-    "called": {"call": 1, "status": 200, "body": "{}", "why": ""},
-    "forward": {
-        "node": "n0",
-        "stream": 1,
-        "octets": "AA==",
-        "open": {"port": 1, "tls": {"verify": False, "server_name": "n0", "cert": None}},
-    },
-    "probe": {"node": "n0", "to": "n1", "port": 1, "kind": "tcp", "timeout": 0.1},
     "measure": {"pairs": [["n0", "n1"]], "count": 4, "over": 0.1, "rate": None, "wait": 0.01},
     "resolve": {"node": "n0", "hosts": ["x"], "server": None, "timeout": 0.1},
     "tail": {

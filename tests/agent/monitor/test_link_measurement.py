@@ -10,7 +10,7 @@ import pytest
 
 from faults.agent.monitor.probes.flow_stats import HEAD, LEAST, Flow, packet, parse_header
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
 from tests.agent.impaired_links import detour, loses, narrows, pair_figures
 from tests.builders.monitor_lab import Lab, address, possible
 

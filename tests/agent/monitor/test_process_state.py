@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from faults.agent.monitor.node_registry import WatchedNode
 from faults.agent.monitor.process_state import summarize_processes
+from faults.agent.worker.node_registry import WatchedNode
 
 pytestmark = [pytest.mark.lab, pytest.mark.root]
 

@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from faults.agent.excerpt import excerpt
-from faults.agent.monitor.logs.tail import UNENDED_S
-from faults.agent.monitor.queries.http_client import IDLE_S, STUCK_S
+from faults.agent.logs.tail import UNENDED_S
+from faults.agent.protocol.excerpt import excerpt
+from faults.agent.queries.http_client import IDLE_S, STUCK_S
 from tests.builders.monitor_lab import Lab, address, possible
 
 pytestmark = [

@@ -9,12 +9,12 @@ import time
 
 import pytest
 
-from faults.agent.monitor import start
 from faults.agent.monitor.connections.socket_table import Table, shape
 from faults.agent.monitor.connections.tcp_diag import address_ids, node_of
-from faults.agent.monitor.event_loop import MonitorTimer
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.monitor.probes.heartbeats import Heartbeats
+from faults.agent.monitor.startup import start
+from faults.agent.worker.event_loop import MonitorTimer
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 from tests.builders.monitor_lab import Lab, MonitorClient, address, in_thread, possible
 
 pytestmark = [
@@ -71,15 +71,9 @@ def test_heartbeats_at_the_slow_rate_detect_a_cut_and_report_no_observation_gap(
     beat(monitor, "n0", "n1", True)
 
 
-def test_one_way_cut_fails_tcp_probes_both_ways_but_the_scan_shows_its_direction(lab, monitor):
-    listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
-    back = lab.inside(0, lambda: socket.create_server(("", 4000)))
+def test_scan_shows_the_direction_of_a_one_way_cut(lab, monitor):
     lab.cut((0, 1))
-    assert not monitor.ask("probe", node="n0", to=address(1), port=4000, kind="tcp", timeout=0.3)["open"]
-    assert not monitor.ask("probe", node="n1", to=address(0), port=4000, kind="tcp", timeout=0.3)["open"]
     assert monitor.ask("sweep", nodes=["n0", "n1"])["reach"] == {"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]}
-    listening.close()
-    back.close()
 
 
 def test_reachability_scan_reports_exactly_the_cut_links(lab, monitor):
@@ -220,7 +214,6 @@ def test_heartbeat_port_already_in_use_is_named_in_the_error(lab, monitor):
         ({"do": "watch", "pairs": [["n0", "who"]]}, "missing", "'who'"),
         ({"do": "watch", "pairs": [["n0", "n0"]]}, "refused", "n0 twice"),
         ({"do": "watch"}, "refused", "'pairs'"),
-        ({"do": "probe", "node": "n0", "to": "who", "port": 80}, "refused", "'who'"),
         ({"do": "dance"}, "refused", "'dance'"),
         ({"do": "sweep", "wait": "long"}, "refused", "'wait'"),
         ({"do": "streams", "of": {"blocks": [["n0"]], "cut": [[0, 3]]}}, "refused", "'blocks'"),
@@ -483,16 +476,6 @@ def test_established_streams_stall_during_a_cut_and_resume_after_it(lab, monitor
         time.sleep(0.05)
     for sock in (listening, near, far):
         sock.close()
-
-
-def test_tcp_probe_distinguishes_open_refused_and_timeout(lab, monitor):
-    listening = lab.inside(1, lambda: socket.create_server(("", 4000)))
-    request = {"node": "n0", "to": "n1", "kind": "tcp"}
-    assert monitor.ask("probe", port=4000, **request) == {"open": True, "why": None}
-    assert monitor.ask("probe", port=4001, **request) == {"open": False, "why": "refused"}
-    lab.cut((1, 0))
-    assert monitor.ask("probe", port=4000, timeout=0.2, **request) == {"open": False, "why": "timeout"}
-    listening.close()
 
 
 def test_monitor_exits_and_frees_its_ports_at_end_of_input(lab):

@@ -9,8 +9,8 @@ import sys
 import pytest
 
 from faults.agent.monitor import resources
-from faults.agent.monitor.node_registry import WatchedNode
 from faults.agent.monitor.process_state import summarize_processes
+from faults.agent.worker.node_registry import WatchedNode
 
 MIB = 2**20
 NODE = """

@@ -3,12 +3,12 @@
 from faults.agent.monitor import sampler
 from faults.agent.monitor.connections.socket_table import Sockets
 from faults.agent.monitor.connections.udp_flows import UdpFlows
-from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
-from faults.agent.monitor.queries.router import QueryRouter
 from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.queries.router import QueryRouter
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 
 
 class Refusing(Sockets):

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.agent.processes.test_life_cycle import status
-from tests.agent.test_spawner import warm
+from tests.agent.processes.test_spawner import warm
 from tests.builders.agent_client import Agent, Refused, node
 from tests.builders.agent_lab import wait_for
 

@@ -5,7 +5,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from faults.agent.disk_wipe import _written_outside
+from faults.agent.storage.disk_wipe import _written_outside
 
 
 @pytest.mark.parametrize(

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from faults.agent.monitor.event_loop import MonitorTimer
-from faults.agent.monitor.queries.model import QueryResult
+from faults.agent.queries.model import QueryResult
+from faults.agent.worker.event_loop import MonitorTimer
 from faults.agent.workload import block_source, chain_reader
 from faults.agent.workload.keys import KeyFinder, key_text
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
 from faults.agent.workload import number_ranges
 from faults.agent.workload.found_keys import FoundKeys
 from faults.agent.workload.keys import KeyFinder, stream_prefix

@@ -34,14 +34,14 @@ def test_http_and_program_workloads_reach_the_nodes_of_an_agent(anyones):
         for i, (name, request) in enumerate((("a", by_http), ("b", by_program)))
     ]
     how = {"prefix": PREFIX, "every": 0.02, "timeout": 5}
-    anyones.ask("load", eye=True, load="it", at=time.monotonic(), streams=streams, **how)
+    anyones.ask("load", monitor=True, load="it", at=time.monotonic(), streams=streams, **how)
     deadline = time.monotonic() + 15
     while time.monotonic() < deadline:
         anyones.listen(0.5)
         recorded = WorkloadEvents(anyones.events)
         if recorded.acked["a"] and recorded.acked["b"]:
             break
-    sent = anyones.ask("unload", eye=True, load="it")["sent"]
+    sent = anyones.ask("unload", monitor=True, load="it")["sent"]
     recorded = WorkloadEvents(anyones.events)
     assert {name: len(recorded.all(name)) for name in sent} == sent
     assert recorded.acked["a"]

@@ -28,7 +28,7 @@ class Trials(ScriptedTrials):
 def project(tmp_path, monkeypatch):
     instance = Project(tmp_path, lambda: "held")
     (tmp_path / "s.yaml").write_text(SCENARIO + "parameters: {a: 1}\nabout: case $a\n")
-    (tmp_path / "gate.yaml").write_text("seatrial: 1\ngate: g\nscenarios: [{file: s.yaml, times: 3}]\n")
+    (tmp_path / "gate.yaml").write_text("seatrial: 2\ngate: g\nscenarios: [{file: s.yaml, times: 3}]\n")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(scheduler, "TrialProcesses", lambda *_, **__: Trials(instance))
     return instance

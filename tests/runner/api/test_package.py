@@ -10,7 +10,7 @@ import pytest
 
 import seatrial
 
-SCENARIO = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 2, use: devnet}}\n"
+SCENARIO = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 2, use: devnet}}\n"
 
 
 def test_every_public_name_resolves_and_is_typed():
@@ -38,8 +38,8 @@ def test_running_external_programs_requires_allow_exec(tmp_path):
 def test_the_pytest_plugin_neither_imports_the_runner_nor_collects_scenarios_by_default(tmp_path):
     files = {
         "valid.yaml": SCENARIO,
-        "invalid.yml": "seatrial: 1\nnetwork: [",
-        "gate.yaml": "seatrial: 1\ngate: {}\n",
+        "invalid.yml": "seatrial: 2\nnetwork: [",
+        "gate.yaml": "seatrial: 2\ngate: {}\n",
         "compose.yaml": "services: {}\n",
         "test_own.py": "import sys\ndef test(): assert not {'runner', 'faults', 'pandas'} & set(sys.modules)",
     }

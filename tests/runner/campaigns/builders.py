@@ -3,16 +3,19 @@
 from fractions import Fraction
 
 from runner.campaigns.model import Gate, GateTrial, Recovery, Result, Rules, Series
+from runner.records.built_in_rules import BY_FILE_FORMAT, BuiltInRules
 
 GOOD, BAD = "trials/devnet-kill-f", "trials/devnet-halves-forgets-peers"
 """The runs of the gate that is stored: one held, one violated."""
 
 
-def gate(*series, held="1", **more):
-    """A gate of series given as names or ``(name, times)``."""
+def gate(*series, held="1", format=None, **more):
+    """A gate of series given as names or ``(name, times)``, with the built-in rules of a file ``format``."""
     all_series = [s if isinstance(s, Series) else Series(*_pair(s)) for s in series]
     rules = Rules(
-        Fraction(held), **{k: more.pop(k) for k in ("never", "inconclusive", "slower", "covers") if k in more}
+        Fraction(held),
+        built_in=BY_FILE_FORMAT[format] if format else BuiltInRules(),
+        **{k: more.pop(k) for k in ("never", "inconclusive", "slower", "covers") if k in more},
     )
     return Gate("test", tuple(all_series), rules, **more)
 

@@ -9,7 +9,7 @@ from runner.campaigns.attestation import manifest
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.model import GateTrial
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trials.trial_results import read_result
 from runner.cli.main import main
 from tests.released.test_released import HERE
 from tests.runner.campaigns.builders import BAD, GOOD, gate

@@ -23,17 +23,19 @@ import pytest
 
 from runner.api.searches import SearchResult
 from runner.api.sweeps import outcome_of
-from runner.campaigns import resume, scheduler, trial_pool
+from runner.campaigns import resume, scheduler
 from runner.campaigns.errors import SetupError
-from runner.campaigns.explore.search import Interrupted, Search, SearchError
+from runner.campaigns.explore.search import Search
 from runner.campaigns.explore.search_space import SearchSpace
+from runner.campaigns.explore.trials import Interrupted, SearchError
 from runner.campaigns.gate import state
 from runner.campaigns.gate.folder import GateFolder, GateFolderError
-from runner.campaigns.history import read_history
 from runner.campaigns.model import Baseline, Gate, Reset, Rules, Series
-from runner.campaigns.sweep import Sweep, SweepFolder
-from runner.campaigns.sweep_setup import require_same_inputs
+from runner.campaigns.sweeps.sweep import Sweep, SweepFolder
+from runner.campaigns.sweeps.sweep_setup import require_same_inputs
 from runner.campaigns.trial_identity import of_scenario
+from runner.campaigns.trials import trial_pool
+from runner.campaigns.trials.history import read_history
 from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.records.verdict import FaultVerdict, Interval
 from tests.runner.campaigns.scripted_project import FILES, KINDS, Project, ScriptedTrials
@@ -117,7 +119,7 @@ class GateHistory:
         answer = scheduler.CampaignScheduler(
             gate, self._folder, parallel=self._rng.randint(1, 2), baseline=baseline,
             trials=lambda: ScriptedTrials(self._project),
-            prepare=lambda: resume.prepare_gate(gate, path, baseline, ()),
+            prepare=lambda: resume.prepare_gate(gate, path, baseline),
         ).run().answer  # fmt: skip
         assert state.load(path).decision.answer == answer, f"{self._label}: the folder gives another decision"
         expected = model_launches(gate, baseline, started, self._present)
@@ -157,7 +159,7 @@ class SweepHistory(GateHistory):
         gate = sweep.gate()
         session = scheduler.CampaignScheduler(
             gate, SweepFolder(path, sweep), parallel=self._rng.randint(1, 2), whole=True, first_seed=7,
-            trials=lambda: ScriptedTrials(self._project), prepare=lambda: require_same_inputs(gate, path, ()),
+            trials=lambda: ScriptedTrials(self._project), prepare=lambda: require_same_inputs(gate, path),
         )  # fmt: skip
         session.run()
         code, label = outcome_of(session, gate)[0], f"{self._label}: after {started}"

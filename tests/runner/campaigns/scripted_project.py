@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from functools import cache
 
 from runner.campaigns.scheduler import TrialProcesses
-from runner.campaigns.trial_processes import ProcessExit
+from runner.campaigns.trials.trial_processes import ProcessExit
 from runner.engine.input_hashes import InputHashes, digest
 from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.scenario import load
 
-SCENARIO = """seatrial: 1
+SCENARIO = """seatrial: 2
 name: crash
 network: {driver: local, nodes: {count: 3, run: [./node, node.toml]}, observe: {http: /, ports: {api: 80},
   facts: {finalized: [n, hash]}}}

@@ -9,14 +9,14 @@ import pytest
 
 from runner.api.campaign_session import Session
 from runner.api.errors import InputError
-from runner.campaigns import host_usage
-from runner.campaigns.auto_jobs import AutoJobs
 from runner.campaigns.gate import state
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.folder import GateFolder
-from runner.campaigns.host_usage import Host, Usage
 from runner.campaigns.model import GateTrial, Result, Series
 from runner.campaigns.scheduler import CampaignScheduler
+from runner.campaigns.trials import host_usage
+from runner.campaigns.trials.auto_jobs import AutoJobs
+from runner.campaigns.trials.host_usage import Host, Usage
 from runner.judge.excuses.host_stalls import REMEDY
 from runner.scenario import load
 from tests.runner.campaigns.builders import gate, results
@@ -217,7 +217,7 @@ def test_a_process_tree_includes_its_descendants():
 
 def test_only_networks_that_trials_start_on_this_machine_run_in_parallel():
     def jobs(network, **how):
-        scenario = load(f"seatrial: 1\nnetwork: {network}").scenario
+        scenario = load(f"seatrial: 2\nnetwork: {network}").scenario
         assert scenario
         return Session({"jobs": "auto", "progress": False}).parallel([("a", scenario)], **how)
 

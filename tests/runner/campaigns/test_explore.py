@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from faults.agent.storage import power
-from runner.api.trial import complete_trial
-from runner.campaigns import explore, trial_processes
+from runner.api.trial import complete_trial, placeholder_verdict
+from runner.campaigns import explore
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.hazards import hazards, twin_hazards
@@ -36,8 +36,8 @@ from runner.campaigns.explore.symptoms import symptoms_of
 from runner.campaigns.explore.tally import survived_most_faults
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Reset, Result
-from runner.campaigns.trial_processes import ProcessExit
-from runner.cli.shared.trial_results import placeholder_verdict
+from runner.campaigns.trials import trial_processes
+from runner.campaigns.trials.trial_processes import ProcessExit
 from runner.engine.preflight import PreflightError, check_hosts
 from runner.engine.run import _refused
 from runner.judge.judge import judge
@@ -250,7 +250,7 @@ def test_finding_is_written_as_a_valid_scenario(tmp_path):
     assert {e.phase for e in loaded.scenario.expect} == {"before", "after", "always"}
 
 
-MISSING = """seatrial: 1
+MISSING = """seatrial: 2
 name: missing
 network: {driver: local, nodes: {count: 3, run: [/no/such/program]}}
 timeline: [{at: 1s, for: 1s, kill: {pick: 1}}]

@@ -52,15 +52,15 @@ def generated(scenario, folder, timeline=TIMELINE):
     ],
 )
 def test_format_1_gains_only_the_standard_availability_check(change, limit, standard, tmp_path):
-    for scenario in generated(store(**change), tmp_path):
+    for scenario in generated(store(**change, seatrial=1), tmp_path):
         check = required_availability(scenario)
         assert (check and (check.within.seconds(), check.fact)) == limit
-        assert (scenario.format, scenario.standard) == (1, standard)
+        assert (scenario.has_standard_recovery, scenario.standard) == (False, standard)
 
 
 def test_format_2_needs_no_timeline_or_expectation(tmp_path):
     for scenario in generated(base(), tmp_path):
-        assert (scenario.format, scenario.explicit) == (2, ())
+        assert (scenario.has_standard_recovery, scenario.explicit) == (True, ())
         assert [one.name for one in scenario.expect] == [one.name for one in base().expect]
     space = load_space(None, 3, base())
     assert space.election_s
@@ -122,7 +122,7 @@ def test_a_search_adapts_to_the_first_steady_state_and_resumes_with_it(tmp_path)
 
 
 def test_an_outage_from_an_earlier_release_keeps_its_symptom_until_its_limit_is_relaxed(tmp_path):
-    limit = chosen_limit(store())
+    limit = chosen_limit(store(seatrial=1))
     symptom = Symptom("('availability', 'available')", "", group="availability")
     finding = replace(Counterexample(tmp_path, [], "", 3, 3), symptom=symptom, limit=limit)
     (tmp_path / "search.json").write_text(json.dumps(stored_work([finding])))
@@ -133,7 +133,7 @@ def test_an_outage_from_an_earlier_release_keeps_its_symptom_until_its_limit_is_
         AFTER.replace("90", "180"),
         AFTER + ", {always: {available: 7s}}",
     )
-    assert [is_relaxed(limit, store(one)) for one in changes] == [False, False, True, True]
+    assert [is_relaxed(limit, store(one, seatrial=1)) for one in changes] == [False, False, True, True]
 
 
 @pytest.mark.parametrize(("facts", "waived"), [("{leader: a}", []), ("{height: a}", ["height"])])
@@ -152,7 +152,9 @@ expect: [{{after: faults, within: 9s, that: up}}]
 
 
 def test_a_trial_cites_only_lines_of_the_searched_file(tmp_path):
-    scenario = store("{during: crash, that: {available: 7s}},\n " + AFTER + ",\n {always: no_crash}")
+    scenario = store(
+        "{during: crash, that: {available: 7s}},\n " + AFTER + ",\n {always: no_crash}", seatrial=1
+    )
     trial, _ = generated(scenario, tmp_path)
     assert [one.line for one in trial.explicit] == [6, 7, 0]
     assert {step.line for step in trial.timeline} == {0}

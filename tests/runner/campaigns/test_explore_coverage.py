@@ -15,8 +15,8 @@ from runner.campaigns.explore.hazards import labels_of, power_loss_defaults
 from runner.campaigns.explore.orderings import planned_orderings, possible_orderings, verified_orderings
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
 from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
+from runner.evidence.findings.finding import Answer
 from runner.judge.live.live_judge import LiveJudge
-from runner.predicates.predicate import Answer
 from runner.records.verdict import FaultVerdict, Interval
 from runner.scenario import load
 from tests.builders.journals import ZERO, Journal, World, names, scenario, that
@@ -27,6 +27,9 @@ from tests.runner.campaigns.test_explore_strategy import AFTER, space, store  # 
 from tests.runner.predicates.service.test_available import served
 
 # ruff: noqa: F811
+
+in_format_1 = pytest.mark.parametrize("space", [1], indirect=True)
+"""Only without the standard recovery does a search write its own wait for service."""
 
 
 def test_the_summary_names_the_faults_that_never_ran_and_counts_the_orderings(tmp_path, space):
@@ -109,6 +112,7 @@ def test_a_continued_search_begins_with_a_fault_that_never_ran(space):
     assert space.kind(next(queue.trials(1, 1))[0]) == "power_loss"
 
 
+@in_format_1
 def test_schedules_in_a_long_outage_wait_for_the_quorum_and_spare_the_outage(space):
     queue = queued(store(), space, 1)
     for template in sorted(space.outages)[:2]:
@@ -170,6 +174,7 @@ def test_a_step_is_timed_by_the_last_step_that_waited():
     assert [step["at"] for step in space.timeline(steps)] == ["0s", "0.4s", "pause-2 + 0.4s"]
 
 
+@in_format_1
 def test_the_wait_in_an_outage_ends_only_once_the_quorum_serves_again(space):
     judge, condition, met = LiveJudge(scenario()), that(space.service), []
     for event in served(lambda node, t: 15 < t < 24).events():
@@ -187,6 +192,7 @@ def test_an_outage_is_filled_although_most_schedules_are_refused(space, monkeypa
     assert not outages.has_room(space, steps)
 
 
+@in_format_1
 def test_a_step_waits_for_service_until_a_failed_recovery_is_decided(space):
     leaderless = replace(space, election_s=None)
     queue = queued(store(), leaderless, 1)

@@ -12,7 +12,7 @@ from runner.campaigns.explore.search import Search
 from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Result
-from runner.campaigns.trial_processes import ProcessExit
+from runner.campaigns.trials.trial_processes import ProcessExit
 from runner.judge.excuses.host_stalls import REMEDY
 from runner.judge.verdict.outcome import UNVERIFIED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict

@@ -190,7 +190,7 @@ def test_a_violation_in_a_cancelled_trial_is_a_finding(tmp_path):
 
 @pytest.mark.parametrize("stated", ["", ", {always: {available: 9s}}"])
 def test_a_limit_that_the_search_chose_is_labelled_and_does_not_end_it(tmp_path, stated):
-    search = Buggy(store(AFTER + stated), SearchSpace([KILL, PAUSE], 1), tmp_path, 7)
+    search = Buggy(store(AFTER + stated, seatrial=1), SearchSpace([KILL, PAUSE], 1), tmp_path, 7)
     search.bugs = by_kind(kill="available", pause="available")
     finding = search.run(most=5, within_s=None)
     assert (bool(finding.limit), search.coverage.schedules) == ((False, 1) if stated else (True, 5))

@@ -7,7 +7,7 @@ import pytest
 from runner.api import searches
 from runner.api.errors import CampaignInterrupt
 from runner.campaigns.explore.search import Search
-from runner.campaigns.trial_processes import Processes
+from runner.campaigns.trials.trial_processes import Processes
 
 
 @pytest.fixture(params=[signal.SIGTERM, signal.SIGINT], ids=["SIGTERM", "SIGINT"])

@@ -31,19 +31,21 @@ pytestmark = pytest.mark.long
 AFTER = "{after: faults, within: 90s, that: {is: leader, share: exactly 1}}"
 
 
-def store(expect=AFTER, quorum="quorum: 1/2, ", workload="etcd"):
-    return load(f"""seatrial: 1
+def store(expect=AFTER, quorum="quorum: 1/2, ", workload="etcd", seatrial=2):
+    recovery = "recovery: 90s" if seatrial == 2 else ""
+    return load(f"""seatrial: {seatrial}
 network: {{driver: local, {quorum}observe: etcd, nodes: {{count: 5, run: [etcd]}}}}
 workload: {workload}
 timeline: [{{at: 0s, for: 1s, kill: n1, name: crash}}]
 expect: [{expect}]
+{recovery}
 """).scenario
 
 
 @pytest.fixture
-def space(monkeypatch):
+def space(monkeypatch, request):
     monkeypatch.setattr(power, "unsupported_reason", lambda: "")
-    return load_space(None, 3, store())
+    return load_space(None, 3, store(seatrial=getattr(request, "param", 2)))
 
 
 def test_search_first_tries_each_long_outage_as_a_single_fault_on_the_leader(space):
@@ -143,13 +145,13 @@ def test_generated_bug_report_quotes_log_errors_as_plain_text(tmp_path):
         ("n1", ["[ERROR] no leader", "[WRN] stuck"]),
     ]
     finding = Counterexample(
-        Path("found.yaml"), [], "n2 crashed", 2, 3, run=tmp_path, scenario_text="seatrial: 1"
+        Path("found.yaml"), [], "n2 crashed", 2, 3, run=tmp_path, scenario_text="seatrial: 2"
     )
     text = upstream_report(finding)
     for part in (
         "2 of 3",
         "sha256: abc",
-        "\nseatrial: 1\n```",
+        "\nseatrial: 2\n```",
         "````text\nok\npanic: ```x\n at main\n````",
     ):
         assert part in text

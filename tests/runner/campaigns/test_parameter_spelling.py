@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from runner.campaigns.run_discovery import FoundRuns, RunRecord
-from runner.campaigns.summary import summarize
+from runner.campaigns.sweeps.run_discovery import FoundRuns, RunRecord
+from runner.campaigns.sweeps.summary import summarize
 from runner.campaigns.trial_identity import differences, of_run, of_scenario
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict
@@ -14,7 +14,7 @@ from runner.reports.plot_axes import x_axis
 from runner.scenario import load
 from runner.scenario.document import yaml_parser
 
-SCENARIO = """seatrial: 1
+SCENARIO = """seatrial: 2
 parameters: {tag: 1.50, count: 03}
 network: {driver: local, nodes: {count: $count, run: [node], env: {TAG: $tag}}}
 """

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -9,10 +10,10 @@ from dataclasses import replace
 
 import pytest
 
-from runner.campaigns import trial_pool, trial_processes
 from runner.campaigns.gate.folder import GateFolder, read
 from runner.campaigns.model import Reset, Series
 from runner.campaigns.scheduler import CampaignScheduler
+from runner.campaigns.trials import trial_pool, trial_processes
 from tests.runner.campaigns.builders import gate
 
 pytestmark = pytest.mark.long
@@ -163,7 +164,8 @@ def test_gate_fails_if_the_network_does_not_start_after_a_reset(run, failure):
     assert "reset" in scheduler.results[1].reasons[0]
 
 
-def test_network_used_by_an_earlier_trial_is_reset_when_the_gate_resumes(run, tmp_path):
+@pytest.mark.parametrize("has_records", [True, False])
+def test_network_used_by_an_earlier_trial_is_reset_when_the_gate_resumes(run, tmp_path, has_records):
     (tmp_path / "reset").touch()
     argv = (sys.executable, "-c", "open('reset', 'a').write('x')")
     definition = gate(running("a", 2), reset=Reset(argv), folder=str(tmp_path))
@@ -171,7 +173,9 @@ def test_network_used_by_an_earlier_trial_is_reset_when_the_gate_resumes(run, tm
         definition, {"a": ["held"]}, on_trial=lambda result: os.kill(os.getpid(), signal.SIGINT)
     )
     assert (tmp_path / "reset").read_text() == ""
-    run(definition, {"a": ["held"]}, folder=scheduler._folder, results=scheduler.results)
+    if not has_records:
+        shutil.rmtree(scheduler._folder.path / "attempts")
+    run(definition, {"a": ["held"]}, folder=scheduler._folder)
     assert (tmp_path / "reset").read_text() == "x"
 
 
@@ -196,7 +200,7 @@ def test_interrupted_gate_resumes_with_the_remaining_trials(run):
     done = read(scheduler._folder.path)
     assert not done.is_over
     assert len(done.results) == 1
-    decision, scheduler, _ = run(definition, {"a": ["held"]}, folder=scheduler._folder, results=done.results)
+    decision, scheduler, _ = run(definition, {"a": ["held"]}, folder=scheduler._folder)
     assert decision.answer == "launch"
     assert sorted(r.trial.number for r in scheduler.results) == [1, 2, 3]
 
@@ -229,7 +233,7 @@ def test_gate_is_undecided_when_its_time_limit_is_reached(run):
 
 LEADER = """
 import sys
-from runner.campaigns.trial_processes import Processes
+from runner.campaigns.trials.trial_processes import Processes
 with Processes() as processes:
     processes.start("a", [sys.executable, "-c", sys.argv[1], sys.argv[2]])
     while len(processes):

@@ -12,7 +12,7 @@ from runner.plan.validate.unchecked_faults import all_warnings
 from runner.scenario import load
 from tests.runner.campaigns.test_trial_accounting import call, project  # noqa: F401
 
-LOSSY = """seatrial: 1
+LOSSY = """seatrial: 2
 parameters: {delay: 30ms, jitter: 5ms, loss: 10%}
 network:
   driver: local

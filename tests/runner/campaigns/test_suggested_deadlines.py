@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from runner.campaigns.suggested_deadlines import suggest
+from runner.campaigns.sweeps.suggested_deadlines import suggest
 from runner.records.verdict import ExpectationVerdict, Verdict
 
 MISSED = ExpectationVerdict("heals", "after", "violated", "", within_s=10.0, of="split")

@@ -8,12 +8,12 @@ from pathlib import Path
 import pytest
 import typer
 
-from runner.campaigns import run_discovery
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.model import GateTrial, Result
-from runner.campaigns.run_discovery import find
-from runner.campaigns.summary import summarize
+from runner.campaigns.sweeps import run_discovery
+from runner.campaigns.sweeps.run_discovery import find
+from runner.campaigns.sweeps.summary import summarize
 from runner.cli.summary import summary
 from runner.reports.trials_table import notes
 from tests import released

@@ -7,7 +7,7 @@ import pytest
 
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.statistics import median_interval
-from runner.campaigns.sweep import Sweep, SweepFolder, read
+from runner.campaigns.sweeps.sweep import Sweep, SweepFolder, read
 from tests.runner.campaigns.builders import results
 
 GRID = {"lasting": ["10s", "30s", "2m"], "small": ["10%", "30%"], "where": ["a", "b", "c", "d"]}

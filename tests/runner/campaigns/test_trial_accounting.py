@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from runner.campaigns import scheduler
-from runner.campaigns.explore import search
+from runner.campaigns.explore.investigation import FOUND
 from runner.campaigns.model import Series
 from runner.campaigns.watch.error_budget import ErrorBudget
 from runner.campaigns.watch.history import History
@@ -63,7 +63,7 @@ def call(project, monkeypatch, capsys):
         (["held", "unobserved"], 3, "(1 held, 2 inconclusive)"),
         (["held", "rebuild", "held"], 4, "inputs changed during the search: node program"),
         (["held", "held", "rebuild", "unobserved"], 4, "inputs changed during the search: node program"),
-        (["fork", "interrupted"], 4, f"{search.FOUND} in that folder has a failing schedule"),
+        (["fork", "interrupted"], 4, f"{FOUND} in that folder has a failing schedule"),
         (["held", "interrupted"], 4, "never ran: "),
         (["fork"], 1, "3 of 3"),
     ],

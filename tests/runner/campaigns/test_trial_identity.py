@@ -6,7 +6,14 @@ from dataclasses import replace
 import pytest
 
 from runner.campaigns.gate.decision import decide
-from runner.campaigns.trial_identity import Identity, Program, changes_since, conflicts, differences, of_run
+from runner.campaigns.trial_identity import (
+    Identity,
+    Program,
+    changes_since,
+    conflicts,
+    differences,
+    of_run,
+)
 from runner.engine.input_hashes import InputHashes
 from runner.records.run_directory import RunDirectory
 from runner.scenario import load
@@ -16,7 +23,7 @@ from tests.runner.campaigns.builders import gate, put, results
 pytestmark = pytest.mark.long
 
 FILES = {
-    "s.yaml": """seatrial: 1
+    "s.yaml": """seatrial: 2
 about: first
 parameters: {lasting: 1s}
 network: net.yaml

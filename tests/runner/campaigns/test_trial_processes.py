@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from runner.campaigns.trial_processes import Processes
+from runner.campaigns.trials.trial_processes import Processes
 from runner.exporters.dispatcher import Exports
 
 TRIAL = """

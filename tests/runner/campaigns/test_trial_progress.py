@@ -1,7 +1,7 @@
 """A gate names the latest step of each running trial, from journals that are still being written."""
 
 from runner.campaigns.model import GateTrial
-from runner.campaigns.trial_progress import EVERY_S, TrialProgress
+from runner.campaigns.trials.trial_progress import EVERY_S, TrialProgress
 
 
 def test_a_step_is_shown_once_its_line_is_complete_and_a_report_is_due(tmp_path):

@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from runner.campaigns.model import GateTrial
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trials.trial_results import read_result
 from runner.judge.judge import judge
 from runner.records.journal import Reader
 from runner.scenario import load

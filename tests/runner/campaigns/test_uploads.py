@@ -11,7 +11,7 @@ from runner.scenario import load
 from runner.scenario.files import bundled_examples
 
 SCENARIO = """
-seatrial: 1
+seatrial: 2
 network:
   driver: local
   observe: {http: /status, ports: {rpc: 80}, token: {file: tokens/$name}, facts: {height: height}}

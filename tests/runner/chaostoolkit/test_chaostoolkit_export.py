@@ -22,15 +22,20 @@ from runner.scenario.timeline.steps import TIMELINE_ONLY
 pytestmark = pytest.mark.long
 
 ROOT = Path(__file__).resolve().parents[3]
+UNSUPPORTED = {
+    f"standard/{name}" for name in ("disk-stall", "isolate-leader", "pause-leader", "replace-containers")
+}
+"""Scenarios whose needs the built-in network does not meet."""
 SCENARIOS = sorted(
     p
     for p in (ROOT / "scenarios").rglob("*.yaml")
     if "\ntimeline:" in (text := p.read_text()) and not any(f" {kind}: {{" in text for kind in TIMELINE_ONLY)
+    if f"{p.parent.name}/{p.stem}" not in UNSUPPORTED
 )
 WHOLE = [p for p in SCENARIOS if "\nparameters:" not in p.read_text()]
 """Scenarios that export without loss; an experiment keeps only the value of a parameter."""
 FOREIGN = """\
-seatrial: 1
+seatrial: 2
 name: both
 about: A split, and something of Chaos Toolkit's.
 parameters: {lasting: 20s, url: http://localhost:8080, who: n2}
@@ -125,7 +130,7 @@ def test_exported_experiment_keeps_the_base_folder_of_relative_paths(tmp_path):
     (tmp_path / "net").mkdir()
     network = "driver: local\nnodes: {count: 3, run: [./node.sh, $name], ports: {p2p: 7000}}\n"
     (tmp_path / "net" / "network.yaml").write_text(network)
-    text = "seatrial: 1\nnetwork: net/network.yaml\ntimeline: [{at: 1s, for: 5s, pause: n1}]\n"
+    text = "seatrial: 2\nnetwork: net/network.yaml\ntimeline: [{at: 1s, for: 5s, pause: n1}]\n"
     scenario = loaded(text, str(tmp_path / "x.yaml"))
     again, _ = reimported(export(scenario))
     assert again.folder == scenario.folder == str(tmp_path / "net")
@@ -133,7 +138,7 @@ def test_exported_experiment_keeps_the_base_folder_of_relative_paths(tmp_path):
 
 def test_export_reports_local_modules_and_unsupported_activity_timeouts(tmp_path):
     (tmp_path / "drains.py").touch()
-    text = """seatrial: 1
+    text = """seatrial: 2
 network: {driver: local, nodes: {count: 4, use: devnet}}
 chaostoolkit:
   rollbacks: [{name: undo, provider: {type: python, module: drains, func: undo}}]
@@ -154,14 +159,14 @@ timeline:
 def test_export_records_the_scenario_folder_if_a_probe_uses_a_local_module(tmp_path, module, is_same_folder):
     (tmp_path / "drains.py").touch()
     probe = f"{{name: a, tolerance: 1, provider: {{type: python, module: {module}, func: x}}}}"
-    text = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
+    text = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
     scenario = loaded(f"{text}expect: [{{always: {{probe: {probe}}}}}]\n", str(tmp_path / "x.yaml"))
     carried = export(scenario).experiment["controls"][0]["provider"]["arguments"]["scenario"]
     assert (carried.get("resolved") == {"folder": str(tmp_path)}) is is_same_folder
 
 
 DEFINITIONS = """\
-seatrial: 1
+seatrial: 2
 network: {driver: local, nodes: {count: 5, use: devnet}}
 define:
   linked: connected

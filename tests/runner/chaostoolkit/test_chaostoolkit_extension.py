@@ -73,7 +73,7 @@ def experiment(tmp_path):
     def write(func="partition", arguments=(), scenario=()):
         network = {"driver": "local", "nodes": {"count": 4, "use": "devnet"}}
         provider = {"type": "python", "module": "runner.chaostoolkit.controls"}
-        provider["arguments"] = {"scenario": {"seatrial": 1, "network": network, **dict(scenario)}}
+        provider["arguments"] = {"scenario": {"seatrial": 2, "network": network, **dict(scenario)}}
         module = {"type": "python", "module": "runner.chaostoolkit.actions", "func": func}
         what = {"shape": "halves", "for_": "2s"} if func == "partition" else {}
         step = {

@@ -104,7 +104,7 @@ def test_unknown_hypothesis_strategy_is_reported():
 
 def test_network_is_imported_from_the_scenario_file_given_to_the_seatrial_control(tmp_path):
     network = "driver: local\n  nodes: {count: 3, run: [./node.sh], ports: {p2p: 7000}}\n"
-    (tmp_path / "testnet.yaml").write_text(f"seatrial: 1\nnetwork:\n  {network}")
+    (tmp_path / "testnet.yaml").write_text(f"seatrial: 2\nnetwork:\n  {network}")
     provider = {"type": "python", "module": "runner.chaostoolkit.controls"}
     named = {**provider, "arguments": {"scenario": str(tmp_path / "testnet.yaml")}}
     imported = import_({"title": "x", "method": [], "controls": [{"name": "seatrial", "provider": named}]})
@@ -144,7 +144,7 @@ def bomb(first, more):
         ("x.yaml", "method: []\nat: 2024-13-01", "an invalid date"),
         ("x.yaml", "", "not an experiment"),
         ("x.yaml", "title: x", "the list 'method' is missing"),
-        ("x.yaml", "seatrial: 1\ntimeline: []", "already a scenario"),
+        ("x.yaml", "seatrial: 2\ntimeline: []", "already a scenario"),
         ("x.yaml", "x" * (1 << 20) + "x", "limit of 1 MiB"),
         ("x.yaml", b"\xff\xfe", "not UTF-8"),
     ],

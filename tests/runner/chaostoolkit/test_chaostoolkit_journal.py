@@ -12,7 +12,7 @@ from runner.chaostoolkit.journal import journal
 from runner.scenario import load
 
 TEXT = """\
-seatrial: 1
+seatrial: 2
 name: pair
 network: {driver: local, nodes: {count: 4, use: devnet}}
 chaostoolkit: {rollbacks: [{name: tidy, provider: {type: process, path: "true"}}]}

@@ -9,7 +9,7 @@ from runner.plan.planner import make
 from runner.scenario import load
 from tests.system.conftest import SCENARIOS
 
-NETWORK = {"seatrial": 1, "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}}}
+NETWORK = {"seatrial": 2, "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}}}
 
 
 def action(func, name="one", **arguments):
@@ -103,5 +103,5 @@ def test_dollar_sign_in_an_argument_is_kept_literally():
     that = {"log": {"match": "^panic: .*$"}}
     document, problems = scenario_of(NETWORK, [], [expect(always={"not": that})])
     assert problems == []
-    [expectation] = load(document, file="x").scenario.expect
+    [expectation] = load(document, file="x").scenario.explicit
     assert expectation.that.inner.predicate.match == "^panic: .*$"

@@ -114,6 +114,6 @@ def test_local_scripts_and_modules_of_activities_are_uploaded_to_the_cluster(fol
     activities = ["{type: process, path: ./drain.sh}", "{type: python, module: mine, func: f}"]
     activities += ["{type: process, path: echo}", "{type: python, module: json, func: loads}"]
     steps = "".join(f"  - {{at: 1s, activity: {{provider: {a}}}}}\n" for a in activities)
-    (folder / "far.yaml").write_text(f"seatrial: 1\nnetwork: {network}\ntimeline:\n{steps}")
+    (folder / "far.yaml").write_text(f"seatrial: 2\nnetwork: {network}\ntimeline:\n{steps}")
     sent = uploads.select(load(folder / "far.yaml").scenario)
     assert sent == [str(folder / "drain.sh"), str(folder / "mine.py")]

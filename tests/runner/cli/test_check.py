@@ -2,6 +2,7 @@
 
 import json
 
+from tests.builders.formats import OWN_CHECKS_YAML
 from tests.runner.cli.valid_scenario import GOOD
 
 
@@ -15,7 +16,8 @@ def test_check_counts_activities_separately_from_faults(call, folder):
 
 def test_check_prints_node_fault_and_expectation_counts(call):
     done = call("check", "good.yaml")
-    assert (done.exit_code, done.output) == (0, "good.yaml: ok (4 nodes, 1 fault, 1 expectation)\n")
+    assert done.exit_code == 0
+    assert done.output == "good.yaml: ok (4 nodes, 1 fault, 1 expectation, 6 standard checks)\n"
 
 
 def test_check_reports_both_valid_and_invalid_files(call, folder):
@@ -44,7 +46,7 @@ def test_check_json_lists_problems_and_warnings(call, folder):
 def test_check_warns_about_ineffective_faults_and_missing_expectations(call, folder):
     text = (folder / "good.yaml").read_text()
     (folder / "idle.yaml").write_text(text.replace("partition: halves", "clock: {of: n1, offset: +0s}"))
-    (folder / "mute.yaml").write_text(text[: text.index("expect:")])
+    (folder / "mute.yaml").write_text(text[: text.index("expect:")] + OWN_CHECKS_YAML)
     done = call("check", "idle.yaml", "mute.yaml")
     assert done.exit_code == 0
     idle, mute = done.stderr.splitlines()
@@ -76,7 +78,7 @@ def test_check_plans_the_scenarios_of_a_gate_on_the_given_network(call, folder):
     (folder / "three.yaml").write_text(
         GOOD.replace("partition: halves", "kill: {pick: 3}") + "limits: {hit: 100%, lose_quorum: true}\n"
     )
-    (folder / "gate.yaml").write_text("seatrial: 1\ngate: g\nscenarios: [{file: three.yaml, times: 1}]\n")
+    (folder / "gate.yaml").write_text("seatrial: 2\ngate: g\nscenarios: [{file: three.yaml, times: 1}]\n")
     assert call("check", "gate.yaml").exit_code == 0
     (folder / "small.yaml").write_text("driver: local\nnodes: {count: 2, use: devnet}\n")
     done = call("check", "gate.yaml", "--network", "small.yaml", "--json")

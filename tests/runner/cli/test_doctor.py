@@ -33,7 +33,7 @@ def test_doctor_finds_the_required_capabilities_on_this_machine(program):
     done = program("doctor", "--json")
     report = json.loads(done.stdout)
     found = {f["title"]: f for f in report["findings"]}
-    assert found["cgroups"]["name"] == "control groups"
+    assert found["cgroups"]["name"] == "cgroups"
     assert found["Python"]["ok"]
     needed = [f for f in report["findings"] if f["needed"]]
     assert report["local"] is all(f["ok"] for f in needed)

@@ -9,7 +9,7 @@ from runner.campaigns.gate.folder import to_json
 from runner.cli.main import main
 from tests.runner.campaigns.builders import gate
 
-SCENARIO = """seatrial: 1
+SCENARIO = """seatrial: 2
 network: {driver: DRIVER}
 timeline:
   - {at: 1s, for: 1s, kill: {pick: 1}, name: crash}
@@ -29,7 +29,7 @@ def run_gate(tmp_path, monkeypatch, capsys):
     def call(*arguments, more="", driver=LOCAL):
         (tmp_path / "crash.yaml").write_text(SCENARIO.replace("DRIVER", driver))
         (tmp_path / "gate.yaml").write_text(
-            f"seatrial: 1\ngate: x\nscenarios: [{{file: crash.yaml}}]\n{more}"
+            f"seatrial: 2\ngate: x\nscenarios: [{{file: crash.yaml}}]\n{more}"
         )
         capsys.readouterr()
         with pytest.raises(SystemExit) as ended:

@@ -28,7 +28,7 @@ from tests.runner.campaigns.builders import gate
 pytestmark = pytest.mark.long
 
 SCENARIO = {
-    "seatrial": 1,
+    "seatrial": 2,
     "network": {"driver": "local", "nodes": {"count": 2, "use": "devnet"}},
     "timeline": [{"at": "1s", "for": "1s", "partition": "halves", "name": "split"}],
     "expect": [{"after": "split", "within": "5s", "that": ["connected"]}],

@@ -173,5 +173,5 @@ def test_up_command_ignores_the_timeline_and_keeps_the_network_running(call, eng
     done = call("up", "good.yaml", "--seed", 5)
     assert done.exit_code == 0
     scenario, options = engine.asked[0]
-    assert (scenario.timeline, scenario.expect, options.keep, options.seed) == ((), (), "always", 5)
+    assert (scenario.timeline, scenario.explicit, options.keep, options.seed) == ((), (), "always", 5)
     assert "the trial is over" not in done.stderr

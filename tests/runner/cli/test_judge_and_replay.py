@@ -8,6 +8,7 @@ import yaml
 
 from runner.records.run_directory import RunDirectory
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS_YAML
 from tests.released.test_released import HERE
 from tests.runner.cli.valid_scenario import GOOD
 
@@ -50,7 +51,7 @@ def test_judge_derives_the_verdict_without_adding_files_to_the_run(call, recorde
 
 def test_judge_can_use_the_expectations_of_another_scenario(call, recorded, folder):
     (folder / "other.yaml").write_text(
-        GOOD.replace("{after: split, within: 5s, that: connected}", "{always: up}")
+        GOOD.replace("{after: split, within: 5s, that: connected}", "{always: up}") + OWN_CHECKS_YAML
     )
     names = [
         e["name"]

@@ -30,7 +30,8 @@ def discoveries(folder, monkeypatch):
 
 def test_check_does_not_run_discovery(call, discoveries):
     done = call("check", "good.yaml", "--network", "pods.yaml")
-    assert done.output == "good.yaml: ok (nodes discovered at run time, 1 fault, 1 expectation)\n"
+    counts = "1 fault, 1 expectation, 3 standard checks"
+    assert done.output == f"good.yaml: ok (nodes discovered at run time, {counts})\n"
     assert not discoveries
 
 

@@ -34,7 +34,7 @@ def test_plan_warns_about_a_missing_cgroup_controller(call, folder, monkeypatch)
 )
 def test_a_plan_warns_of_storage_faults_that_cannot_run_here(call, folder, monkeypatch, fault, warning):
     (folder / "disk.yaml").write_text(
-        "seatrial: 1\nname: disk\nnetwork: {driver: local, nodes: {count: 4, run: [sleep, '100']}}\n"
+        "seatrial: 2\nname: disk\nnetwork: {driver: local, nodes: {count: 4, run: [sleep, '100']}}\n"
         f"timeline: [{{at: 1s, for: 5s, name: disk, {fault}}}]\nexpect: [{{always: no_crash}}]\n"
     )
     monkeypatch.setattr("os.geteuid", lambda: 1000)

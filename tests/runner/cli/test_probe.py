@@ -17,7 +17,7 @@ DEPLOYED = "driver: attach, deploy: {up: ['false'], down: ['false']}, nodes: {co
     ],
 )
 def test_invalid_probe_input_exits_with_2_and_a_specific_error(call, folder, network, options, message):
-    (folder / "probed.yaml").write_text(f"seatrial: 1\nnetwork: {{{network}}}\n")
+    (folder / "probed.yaml").write_text(f"seatrial: 2\nnetwork: {{{network}}}\n")
     done = call("probe", "probed.yaml", *options)
     assert done.exit_code == 2
     assert message in done.stderr

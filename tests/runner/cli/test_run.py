@@ -129,7 +129,7 @@ def test_interrupt_cancels_the_remaining_repeats(call, engine):
 
 def test_invalid_files_are_all_reported_and_no_trial_starts(call, engine, folder):
     (folder / "bad.yaml").write_text(
-        "seatrial: 1\nname: x\nnetwork: {driver: local, nodes: {count: no, use: devnet}}\n"
+        "seatrial: 2\nname: x\nnetwork: {driver: local, nodes: {count: no, use: devnet}}\n"
     )
     (folder / "worse.yaml").write_text("timeline: [\n")
     done = call("run", "good.yaml", "bad.yaml", "worse.yaml", "missing.yaml")
@@ -190,7 +190,7 @@ def test_progress_display_failure_does_not_affect_the_trial(call, engine, monkey
 @pytest.fixture
 def child(monkeypatch):
     """Replaces the trial process with Python code."""
-    from runner.campaigns import trial_processes
+    from runner.campaigns.trials import trial_processes
 
     return lambda code: monkeypatch.setattr(
         trial_processes, "child_command", lambda module: [sys.executable, "-c", code]

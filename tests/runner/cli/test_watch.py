@@ -6,7 +6,7 @@ from typer.testing import CliRunner
 from runner.cli.app import app
 from tests.runner.cli.valid_scenario import GOOD
 
-GATE = "seatrial: 1\ngate: launch\nscenarios: [{file: good.yaml}]\n"
+GATE = "seatrial: 2\ngate: launch\nscenarios: [{file: good.yaml}]\n"
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
 GOOD = """\
-seatrial: 1
+seatrial: 2
 name: pair
 about: Two nodes are parted.
 network: {driver: local, nodes: {count: 4, use: devnet}}

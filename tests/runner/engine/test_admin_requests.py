@@ -6,12 +6,12 @@ from faults.request import Request
 from runner.engine.admin_requests import result_of
 from runner.engine.credentials import preload
 from runner.engine.exec_policy import exec_problems
-from runner.judge.claims.activities import activity_claim
-from runner.judge.state.index import JournalIndex
-from runner.judge.state.occurrences import occurrence_of
 from runner.scenario import load
+from runner.state.index import JournalIndex
+from runner.state.occurrences import occurrence_of
+from runner.verification.activities import activity_claim
 
-HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 3, use: devnet}}\n"
+HEAD = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 3, use: devnet}}\n"
 
 
 def loaded(request):

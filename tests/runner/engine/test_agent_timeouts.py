@@ -10,7 +10,7 @@ from runner.scenario import load
 from tests.builders.simulated_engine import Clock, Driver, Hosts, simulated_run
 
 SCENARIO = {
-    "seatrial": 1,
+    "seatrial": 2,
     "name": "timeout",
     "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}},
     "timeline": [{"at": "1s", "for": "2s", "kill": "n1"}],

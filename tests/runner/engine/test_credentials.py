@@ -13,7 +13,7 @@ from runner.networks.agents import redaction
 from runner.redaction import redact, register
 from runner.scenario import load
 
-TEXT = """seatrial: 1
+TEXT = """seatrial: 2
 network:
   driver: local
   nodes: {{run: [x], ports: {{rpc: 80}}}}

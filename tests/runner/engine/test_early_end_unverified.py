@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from runner.engine import early_end
+from runner.evidence.findings.finding import Answer
 from runner.judge.verdict.outcome import UNVERIFIED
-from runner.predicates.predicate import Answer
 from runner.records.cause import Cause
 from runner.records.verdict import FaultVerdict, Interval
 from tests.builders.journals import expect, scenario

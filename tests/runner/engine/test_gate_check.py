@@ -5,7 +5,7 @@ import json
 import pytest
 
 from runner.campaigns.model import GateTrial
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trials.trial_results import read_result
 from runner.engine.run import RunOptions
 from runner.engine.trial_request import flags_of
 from runner.judge.judge import judge

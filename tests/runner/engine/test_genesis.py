@@ -53,5 +53,5 @@ def test_a_genesis_fact_that_is_not_a_timestamp_aborts_the_run(monkeypatch, tmp_
 )
 def test_a_missing_or_invalid_genesis_is_rejected(keys, message):
     network = NETWORK | {"nodes": {"count": 4, "run": ["x"]}} | keys
-    (problem,) = load({"seatrial": 1, "network": network, "timeline": TIMELINE}).problems
+    (problem,) = load({"seatrial": 2, "network": network, "timeline": TIMELINE}).problems
     assert message in str(problem)

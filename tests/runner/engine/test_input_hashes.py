@@ -14,7 +14,7 @@ from runner.scenario.loader import load
 
 def scenario_in(folder, argument):
     network = f"{{driver: local, nodes: {{count: 1, run: [./node, '{argument}']}}}}"
-    (folder / "s.yaml").write_text(f"seatrial: 1\nnetwork: {network}\n")
+    (folder / "s.yaml").write_text(f"seatrial: 2\nnetwork: {network}\n")
     return load(folder / "s.yaml").scenario
 
 

@@ -66,7 +66,7 @@ def test_run_waits_for_a_restarted_node_to_respond_until_the_startup_grace_perio
 def test_startup_grace_period_is_extended_only_by_a_longer_explicit_readiness_timeout(within, grace_s):
     nodes = {"count": 2, "run": ["node"], "ready": {"port": 80, **within}}
     document = {
-        "seatrial": 1,
+        "seatrial": 2,
         "name": "s",
         "network": {"driver": "local", "nodes": nodes},
         "timeline": [KILL],

@@ -116,7 +116,7 @@ def test_a_bound_that_was_met_makes_the_next_exit_planned(monkeypatch, tmp_path)
     "keys", [{"roll": "2s"}, {"for": "5s"}, {"when": {"log": {"text": LINE, "of": "n1"}}}]
 )
 def test_keys_that_do_not_fit_a_planned_halt_are_rejected(keys):
-    loaded = load({"seatrial": 1, "network": NETWORK, "timeline": [step("halt", **keys)]}, file="halt")
+    loaded = load({"seatrial": 2, "network": NETWORK, "timeline": [step("halt", **keys)]}, file="halt")
     assert ["'upon'" in problem.message for problem in loaded.problems] == [True]
 
 
@@ -134,6 +134,15 @@ def test_upgrades_stay_when_their_step_is_cancelled_and_on_a_kept_network(monkey
         run.clock.at(run.clock.t + 1, lambda: run.hosts.emit("gone"))
         run.live.keep_network()
         assert run.hosts.state == model_at(scheduler.plan, 100.0).describe() == upgraded
+
+
+def test_a_stop_request_just_before_a_network_is_kept_ends_it(monkeypatch, tmp_path):
+    with simulated_run(monkeypatch, tmp_path, network=NETWORK, timeline=[]) as run:
+        run.end()
+        run.clock.at(run.clock.t + 60, lambda: run.hosts.emit("gone"))
+        run.live.stop.ask("Ctrl-C")
+        run.live.keep_network()
+        assert not run.live.agent_lost
 
 
 def test_a_halt_that_precedes_the_wait_counts(monkeypatch, tmp_path):

@@ -13,8 +13,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from faults.agent.kernel import members
 from faults.agent.node_state import Program
-from faults.agent.processes import members
 from faults.agent.processes.invocations import describe_nodes
 from runner.engine.programs.code_files import changed_on_disk
 from runner.engine.programs.inventory import Inventory

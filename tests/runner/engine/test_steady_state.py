@@ -39,5 +39,5 @@ def test_a_polling_interval_outside_the_limits_is_refused(every, is_valid):
     nodes = {"count": 2, "run": ["sleep", "9"]}
     network = {"driver": "local", "nodes": nodes, "observe": observe, "units": {"slot": "2s"}}
     timeline = [{"at": "1s", "for": "1s", "pause": "n1"}]
-    loaded = load({"seatrial": 1, "network": network, "timeline": timeline, "expect": [{"always": "ok"}]})
+    loaded = load({"seatrial": 2, "network": network, "timeline": timeline, "expect": [{"always": "ok"}]})
     assert (loaded.scenario is not None) is is_valid, loaded.problems

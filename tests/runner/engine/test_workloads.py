@@ -18,7 +18,7 @@ class Link:
     def __init__(self):
         self.asked, self.several = [], False
 
-    def request(self, do, *, eye, within_s=0, meanwhile=None, **fields):
+    def request(self, do, *, monitor, within_s=0, meanwhile=None, **fields):
         self.asked.append((do, fields))
         return {"nodes": {"n1": True, "n2": "refused"}}
 
@@ -27,7 +27,7 @@ class Link:
 def live():
     """A fake run with the parts that workloads use."""
     written = []
-    scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": "transactions", "rate": "30/s"}})
+    scenario = load({"seatrial": 2, "network": NETWORK, "workload": {"send": "transactions", "rate": "30/s"}})
     network = scenario.scenario.network
     live_run = SimpleNamespace(
         clock=RunClock(),
@@ -61,7 +61,7 @@ def test_double_dollar_escapes_a_literal_dollar_sign(live):
     """GraphQL variables look like Seatrial's placeholders."""
     post = {"query": "mutation($$key: ID!) {put(key: $$key)}", "variables": {"key": "$key"}}
     send = {"http": "/$$x/$key", "post": post, "ports": {"api": 1}}
-    scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": send}})
+    scenario = load({"seatrial": 2, "network": NETWORK, "workload": {"send": send}})
     assert not scenario.problems
     WorkloadController(live, scenario.scenario, "run", 1).begin(0.0)
     stream = live.driver.link.asked[0][1]["streams"][0]
@@ -94,7 +94,7 @@ def test_requests_use_the_new_credentials_after_a_node_rotates_them(live, tmp_pa
     cookie = tmp_path / "cookie"
     cookie.write_text("user:old")
     send = {"use": "bitcoind", "login": {"file": str(cookie)}}
-    scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": send, "to": ["n1", "n2"]}})
+    scenario = load({"seatrial": 2, "network": NETWORK, "workload": {"send": send, "to": ["n1", "n2"]}})
     live.loads, requests = WorkloadController(live, scenario.scenario, "run", 1), live.driver.link.asked
     live.if_reachable = lambda work: work()
     live.loads.begin(0.0)
@@ -155,7 +155,7 @@ def test_interrupted_run_skips_the_read_back(live):
 
 
 def started(live, workload, **more):
-    scenario = load({"seatrial": 1, "network": NETWORK, "workload": workload, **more}).scenario
+    scenario = load({"seatrial": 2, "network": NETWORK, "workload": workload, **more}).scenario
     loads = WorkloadController(live, scenario, "run", 1)
     loads.begin(0.0)
     return loads

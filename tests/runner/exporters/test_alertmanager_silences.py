@@ -10,8 +10,8 @@ import pytest
 
 from runner.exporters.alertmanager_silences import SILENCE_TTL_S
 from runner.exporters.delivery import Delivery, finish_all
-from runner.exporters.exporter import PermanentError, RetryableError
-from runner.exporters.targets import BadTarget, exporter_of
+from runner.exporters.exporter import BadTarget, PermanentError, RetryableError
+from runner.exporters.targets import exporter_of
 from tests.builders.alertmanager import PAUSE, alertmanager, free_port
 from tests.runner.exporters.event_builders import event, model, run, step
 

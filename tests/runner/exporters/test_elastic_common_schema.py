@@ -11,8 +11,9 @@ import pytest
 
 from runner.exporters.delivery import Delivery, finish_all
 from runner.exporters.elastic_common_schema import Documents
+from runner.exporters.exporter import BadTarget
 from runner.exporters.json_lines import JsonLines
-from runner.exporters.targets import BadTarget, exporter_of
+from runner.exporters.targets import exporter_of
 from tests.runner.exporters.event_builders import VERDICT, event, model, run, step
 
 EVENTS = [run(), step(), model(2.0), model(4.0), VERDICT]

@@ -11,9 +11,9 @@ import pytest
 
 from runner.exporters.chat import BURST_SIZE, RateLimiter, message
 from runner.exporters.delivery import Delivery, finish_all
-from runner.exporters.exporter import RetryableError
+from runner.exporters.exporter import BadTarget, RetryableError
 from runner.exporters.notifications import Notices
-from runner.exporters.targets import BadTarget, exporter_of
+from runner.exporters.targets import exporter_of
 from tests.runner.exporters.event_builders import VERDICT, event, model, run, step
 
 UNHEALTHY = {"why": "unwell network", "until": "2026-11-24T11:00:00+00:00", "detail": "n1 does not run"}

@@ -9,8 +9,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from runner.exporters.delivery import Delivery, finish_all
+from runner.exporters.exporter import BadTarget
 from runner.exporters.metrics import Metrics
-from runner.exporters.targets import BadTarget, exporter_of
+from runner.exporters.targets import exporter_of
 from tests.builders.alertmanager import free_port
 from tests.networks import program_installer
 from tests.runner.exporters.event_builders import VERDICT, event, model, run, step

@@ -16,6 +16,7 @@ from runner.reports.formatting import Paint
 from runner.reports.html.run import render_run_report
 from runner.reports.run_summary import one_line, summary
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS_YAML
 from tests.builders.journals import ZERO, Journal, World, chain, names
 from tests.builders.workload_events import Load
 
@@ -23,7 +24,7 @@ pytestmark = pytest.mark.long
 
 NODES = names(4)
 SCENARIO = """\
-seatrial: 1
+seatrial: 2
 name: s
 network: {driver: local, nodes: {count: 4, use: devnet}}
 workload: {send: transactions, rate: 4/s}
@@ -43,7 +44,7 @@ def journal(facts=lambda t, node: chain(t), until=40):
 
 
 def scenario(*expectations):
-    loaded = load(SCENARIO + "".join(f"  - {text}\n" for text in expectations))
+    loaded = load(SCENARIO + "".join(f"  - {text}\n" for text in expectations) + OWN_CHECKS_YAML)
     assert loaded.problems == []
     return loaded.scenario
 

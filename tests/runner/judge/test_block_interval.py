@@ -2,9 +2,9 @@
 
 import pytest
 
+from runner.evidence.observed.block_interval import IntervalEstimator
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.block_interval import IntervalEstimator
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)

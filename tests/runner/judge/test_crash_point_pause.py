@@ -2,7 +2,7 @@
 
 import pytest
 
-from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.state.desired_state import AppliedState, ModelTimeline
 
 
 @pytest.mark.parametrize(("action", "paused"), [("pause", [3, 4, 5]), ("kill", [])])

@@ -5,7 +5,7 @@ import pytest
 from faults.starve import NO_SPACE
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
-from tests.runner.judge.claims.test_limits_dns_resets import disk, starved
+from tests.runner.verification.test_limits_dns_resets import disk, starved
 
 SIDES = [["n1", "n2"], ["n3", "n4"]]
 

@@ -4,9 +4,9 @@ import json
 
 import pytest
 
+from runner.evidence.decision import layer_split
+from runner.evidence.findings.evidence import Coverage
 from runner.judge.blind_spots.analysis import examine
-from runner.judge.decision import layer_split
-from runner.judge.findings.evidence import Coverage
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
@@ -310,7 +310,7 @@ def test_validation_warns_if_two_presets_report_the_same_fact(tmp_path):
     (tmp_path / "own.yaml").write_text(json.dumps({"observe": CUSTOM}))
     observe = ["geth", str(tmp_path / "own.yaml")]
     scenario = load(
-        {"seatrial": 1, "network": {"driver": "local", "nodes": {"run": ["x"]}, "observe": observe}}
+        {"seatrial": 2, "network": {"driver": "local", "nodes": {"run": ["x"]}, "observe": observe}}
     ).scenario
     (warning,) = unobserved_fact_warnings(make(scenario, describe_nodes(scenario.network), 1))
     assert "both report head" in warning
@@ -323,7 +323,7 @@ def problems(*observe):
     ]
     return [
         str(problem)
-        for problem in load({"seatrial": 1, "network": {"driver": "local", "nodes": nodes}}).problems
+        for problem in load({"seatrial": 2, "network": {"driver": "local", "nodes": nodes}}).problems
     ]
 
 

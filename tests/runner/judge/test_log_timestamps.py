@@ -4,7 +4,7 @@ from math import ceil
 
 import pytest
 
-from faults.agent.monitor.logs.line_timestamps import nearest
+from faults.agent.logs.line_timestamps import nearest
 from faults.conditions.clocks import ClockCondition
 from runner.judge.judge import judge
 from runner.tables.deliveries import COLUMNS, delivery_rows

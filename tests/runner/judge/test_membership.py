@@ -5,10 +5,10 @@ import random
 
 import pytest
 
+from runner.evidence.observed.node_states import Duty
 from runner.judge.judge import index_of, judge
-from runner.judge.observed.node_states import Duty
-from runner.judge.state.healthy_quorum import HealthyQuorums
-from runner.judge.state.history import History
+from runner.state.healthy_quorum import HealthyQuorums
+from runner.state.history import History
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.builders.workload_events import Load
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from runner.evidence.observed.node_states import NOT_OWED, Duty, State
 from runner.judge.judge import index_of, judge
-from runner.judge.observed.node_states import NOT_OWED, Duty, State
-from runner.judge.state.history import History
+from runner.state.history import History
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)

@@ -2,9 +2,10 @@
 
 import pytest
 
-from runner.judge.state.desired_state import AppliedState, ModelTimeline
-from runner.legacy.excused_downtime import excused_intervals
+from runner.evidence.observed.node_states import Duty
 from runner.plan.changes import model_at
+from runner.state.desired_state import AppliedState, ModelTimeline
+from runner.state.node_timeline import NodeTimeline
 from tests.builders.participants import clients, header, planned
 
 EVERY_CLIENT = clients(1, 2, 3, 4)
@@ -25,4 +26,6 @@ EVERY_CLIENT = clients(1, 2, 3, 4)
 )
 def test_only_nodes_that_lack_a_quorum_are_excused_from_serving_requests(fault, consensus, excused):
     line = ModelTimeline([AppliedState(1, 1, 1, model_at(planned(f"for: 9s, {fault}"), 1).describe())])
-    assert excused_intervals(line, header(consensus)).keys() - {"db"} == excused
+    states = NodeTimeline(line)
+    states.record_header(header(consensus))
+    assert {node for node in EVERY_CLIENT if states.exempt(node, Duty.SERVE)} == excused

@@ -16,10 +16,11 @@ from runner.networks.kubernetes.probes import ProbeKills, liveness_label
 from runner.plan.planner import make
 from runner.plan.validate.warnings import plan_warnings
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS_YAML
 from tests.builders.journals import Journal, World, names
 
 SCENARIO = """
-seatrial: 1
+seatrial: 2
 network: {driver: docker, project: chain, nodes: {find: {service: node}}}
 timeline: [{at: 1s, for: %s, pause: n1, name: nap}]
 expect: [{always: no_crash}]
@@ -37,7 +38,7 @@ def loaded(duration="10s"):
             group.name: tuple(discovered_node(group, n, labels=liveness_label(group, POD)) for n in names(4))
         }
 
-    return load(SCENARIO % duration, survey=survey).scenario
+    return load(SCENARIO % duration + OWN_CHECKS_YAML, survey=survey).scenario
 
 
 @pytest.mark.parametrize(

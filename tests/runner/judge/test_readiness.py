@@ -2,9 +2,9 @@
 
 import pytest
 
+from runner.evidence.findings.finding import Answer
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.predicates.predicate import Answer
 from tests.builders.journals import Journal, World, chain, expect, found, names, scenario, that
 from tests.builders.simulated_engine import simulated_run
 

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from runner.campaigns.gate.damage import damage_in
+from runner.campaigns.trials.symptoms import damage_in
 from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, names

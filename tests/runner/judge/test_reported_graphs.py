@@ -6,11 +6,11 @@ import pytest
 
 from faults.fault import NodeInfo
 from runner.engine.observe.queries import observer_of
-from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.facts import read
 from runner.scenario.loader import load
 from runner.scenario.model import Group, Is
 from runner.scenario.observers.observe import preset
+from runner.state.peer_directory import PeerDirectory
 from tests.builders.journals import Journal, World, found, names
 
 RING = {"n1": "p2 p4", "n2": "p1 p3", "n3": "p2 p4", "n4": "p1 p3"}
@@ -103,7 +103,7 @@ def problems(check, helper=None, **query):
     nodes = [{"count": 4, "run": ["node"]}, {"group": "db", "helper": True, "run": ["db"], **(helper or {})}]
     network = {"driver": "local", "nodes": nodes, "observe": observe}
     timeline = [{"at": "1s", "for": "5s", "kill": "db"}]
-    loaded = load({"seatrial": 1, "network": network, "timeline": timeline, "expect": [{"always": check}]})
+    loaded = load({"seatrial": 2, "network": network, "timeline": timeline, "expect": [{"always": check}]})
     return "\n".join(map(str, loaded.problems))
 
 

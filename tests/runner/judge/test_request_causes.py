@@ -6,8 +6,8 @@ import pytest
 
 from faults.agent.workload.outcomes import UNKNOWN, ClientFailure, ResponseClassifier
 from faults.agent.workload.request_stream import Stream
-from runner.judge.state.workload_writes import begin, record_outcomes
 from runner.records.migration.journals import upgrade
+from runner.state.workload_writes import begin, record_outcomes
 from runner.workload import history
 
 

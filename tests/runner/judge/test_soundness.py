@@ -5,13 +5,14 @@ import inspect
 import pytest
 
 from faults.fields import parse_duration
-from runner.judge.findings.evidence import Coverage, Evidence, Observed
+from runner.evidence.findings.evidence import Coverage, Evidence, Observed
+from runner.evidence.observed.block_interval import IntervalEstimator
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.block_interval import IntervalEstimator
 from runner.predicates.predicate import Predicate, catalogue
 from runner.records.verdict import Verdict
-from runner.reports.run_summary import recovery_by_group, summary
+from runner.reports.run_details import recovery_by_group
+from runner.reports.run_summary import summary
 from runner.scenario.model import Expectation, Is, Named
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 

@@ -133,7 +133,7 @@ def test_a_defect_violates_its_standard_check(name):
 
 
 @pytest.mark.parametrize("name", [name for name, defect in DEFECTS.items() if defect[2]])
-def test_format_1_holds_but_names_the_damage(name):
+def test_a_stored_run_in_format_1_holds_but_names_the_damage(name):
     facts, _, kind = DEFECTS[name]
     verdict = verdict_of(facts, seatrial=1, expect=[{"always": "no_crash"}])
     assert verdict.verdict == "held"

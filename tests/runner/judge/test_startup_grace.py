@@ -5,9 +5,9 @@ from dataclasses import dataclass
 import pytest
 
 from faults.fields import Duration
+from runner.evidence.observed.node_states import Duty
 from runner.judge.judge import index_of, judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.node_states import Duty
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 pytestmark = pytest.mark.long

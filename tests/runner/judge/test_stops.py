@@ -4,8 +4,8 @@ from dataclasses import replace
 
 import pytest
 
+from runner.evidence.observed.node_states import State
 from runner.judge.judge import index_of, judge
-from runner.judge.observed.node_states import State
 from runner.networks.deploy.config import Deploy
 from runner.records.verdict import Verdict
 from runner.reports.run_summary import summary

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge.findings.finding import Answer, Finding
+from runner.evidence.findings.finding import Answer, Finding
 from runner.judge.judge import judge
 from runner.judge.signals.sample_results import SampleResult, gap_in
 from runner.records.cause import Cause

@@ -4,7 +4,7 @@ import pytest
 
 from faults.model import LinkCondition, NetworkModel
 from runner.networks.description import Network
-from runner.networks.drivers import unable
+from runner.networks.drivers import unsupported_conditions
 from runner.networks.kubernetes import chaos_mesh_specs
 
 NAMES = ("a", "b", "c", "d")
@@ -74,9 +74,9 @@ def test_all_impairments_of_a_link_are_combined_into_a_single_one_way_netem_reso
 def test_rate_and_reorder_are_reported_as_unsupported_only_with_chaos_mesh():
     condition = LinkCondition(delay_s=1, reorder=0.1, rate_bit_s=1e6)
     by_it = Network("kubernetes", (), place={"mechanism": chaos_mesh_specs.NAME})
-    assert [text.split("'")[1] for text in unable(by_it, condition)] == ["rate", "reorder"]
-    assert unable(by_it, LinkCondition(delay_s=1)) == []
-    assert unable(Network("kubernetes", ()), condition) == []
+    assert [text.split("'")[1] for text in unsupported_conditions(by_it, condition)] == ["rate", "reorder"]
+    assert unsupported_conditions(by_it, LinkCondition(delay_s=1)) == []
+    assert unsupported_conditions(Network("kubernetes", ()), condition) == []
 
 
 def test_latest_failure_message_is_extracted_from_the_chaos_mesh_status():

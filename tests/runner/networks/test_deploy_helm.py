@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 import yaml
 
-from runner.campaigns.chart_pins import FILE, ChartPins
 from runner.campaigns.errors import SetupError
+from runner.campaigns.gate.chart_pins import FILE, ChartPins
 from runner.campaigns.gate.gate_file import read_gate, scenario_of
 from runner.networks import drivers, program_lookup
 from runner.networks.base import Missing, nothing
@@ -49,7 +49,7 @@ def chart(tmp_path, monkeypatch):
     def write(text=NODES, **deploy):
         (tmp_path / "chart/templates/all.yaml").write_text(text)
         network = {"driver": "kubernetes", "deploy": {"helm": "./chart", **deploy}}
-        scenario = {"seatrial": 1, "network": {**network, "nodes": {"find": {"statefulset": "a"}}}}
+        scenario = {"seatrial": 2, "network": {**network, "nodes": {"find": {"statefulset": "a"}}}}
         scenario |= {"timeline": [{"at": "1s", "for": "1s", "pause": "nodes"}], "limits": {"hit": "100%"}}
         (tmp_path / "trial.yaml").write_text(yaml.safe_dump({**scenario, "expect": [{"always": "no_crash"}]}))
         return tmp_path / "trial.yaml"

@@ -38,7 +38,7 @@ def loaded(tmp_path):
         (tmp_path / "all.yaml").write_text(text)
         deploy = {"manifests": "all.yaml", "env": {"COUNT": "$size"}, **deploy}
         network = {"driver": "kubernetes", "deploy": deploy, "nodes": {"find": {"labels": {"app": "x"}}}}
-        scenario = {"seatrial": 1, "parameters": {"size": 2}, "network": network}
+        scenario = {"seatrial": 2, "parameters": {"size": 2}, "network": network}
         scenario["timeline"] = [{"at": "1s", "for": "1s", "partition": "halves"}]
         (tmp_path / "trial.yaml").write_text(yaml.safe_dump(scenario))
         return load(tmp_path / "trial.yaml", survey=drivers.survey)

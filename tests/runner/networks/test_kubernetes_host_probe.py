@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.networks.agents.relay import HostLost
+from runner.networks.agents.reconnecting_link import HostLost
 from runner.networks.kubernetes import host_probe
 from runner.networks.kubernetes.agent_pods import AgentPods
 from runner.networks.kubernetes.api_client import ApiError
@@ -51,7 +51,7 @@ def agents(cluster: object, tmp_path: Path) -> AgentPods:
 
 
 def tried(agent_pods: AgentPods, times: int) -> None:
-    """Reconnect repeatedly to an unresponsive host, as a relay does."""
+    """Reconnect repeatedly to an unresponsive host, as a reconnecting link does."""
     for _ in range(times):
         pipe = agent_pods.connect("h1")
         pipe.end()

@@ -44,7 +44,7 @@ def loaded(services=None, *, cl=None, **settings):
         "nodes": groups,
         **settings,
     }
-    document = {"seatrial": 1, "name": "s", "network": network, "expect": [{"always": "no_crash"}]}
+    document = {"seatrial": 2, "name": "s", "network": network, "expect": [{"always": "no_crash"}]}
     document["timeline"] = [{"at": "1s", "for": "5s", "partition": "halves"}]
     return load(document, file="s", survey=survey_of(services))
 

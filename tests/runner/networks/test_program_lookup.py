@@ -6,7 +6,7 @@ from runner.networks import program_lookup
 from runner.scenario import load
 from tests.system.conftest import seatrial
 
-NETWORK = """seatrial: 1
+NETWORK = """seatrial: 2
 name: lacking
 network:
   driver: local
@@ -58,7 +58,7 @@ def test_programs_in_the_seatrial_programs_directory_are_found(tmp_path, monkeyp
 
 
 def test_list_of_required_programs_is_accepted_only_for_the_local_driver():
-    text = "seatrial: 1\nnetwork: {driver: attach, needs: {a: b}, nodes: {count: 1, find: {netns: x}}}\n"
+    text = "seatrial: 2\nnetwork: {driver: attach, needs: {a: b}, nodes: {count: 1, find: {netns: x}}}\n"
     problems = " ".join(str(p) for p in load(text).problems)
     assert "'needs' belongs to driver local, not to attach" in problems
 

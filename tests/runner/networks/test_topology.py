@@ -14,7 +14,7 @@ def loaded(topology, count=12, **group):
         {"group": "database", "helper": True, "run": ["database"]},
     ]
     network = {"driver": "local", "nodes": nodes, "topology": topology}
-    return load({"seatrial": 1, "name": "shaped", "network": network}, file="shaped")
+    return load({"seatrial": 2, "name": "shaped", "network": network}, file="shaped")
 
 
 def peers_of(result, seed=1):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from faults.agent.monitor.queries.model import Entry
+from faults.agent.queries.model import Entry
 from runner.observers.prometheus import InvalidSelector, parse_selector, prometheus
 
 OTHERS = "# HELP up Whether it runs.\n# TYPE up gauge\nup 1\n"

@@ -23,7 +23,7 @@ def fact(definition, response):
 
 def scenario(observe, that="up"):
     network = {"driver": "local", "nodes": {"count": 2, "run": ["x"]}, "observe": observe}
-    loaded = load({"seatrial": 1, "network": network, "expect": [{"always": that}]})
+    loaded = load({"seatrial": 2, "network": network, "expect": [{"always": that}]})
     assert not loaded.problems
     return loaded.scenario
 

@@ -53,7 +53,7 @@ def test_an_escaped_reference_is_not_treated_as_a_parameter():
 def problems(*queries):
     observe = [{"ports": {"api": 80}, **query} for query in queries]
     network = {"driver": "local", "nodes": {"count": 2, "run": ["x"]}, "observe": observe}
-    return load({"seatrial": 1, "network": network}).problems
+    return load({"seatrial": 2, "network": network}).problems
 
 
 def test_a_query_may_reference_only_facts_of_earlier_queries():

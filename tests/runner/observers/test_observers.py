@@ -98,14 +98,14 @@ def test_json_rpc_error_yields_no_facts_even_if_a_result_is_present(error, why):
     body = json.dumps({"result": {"number": 1, "hash": "a"}, "error": error})
     reading = rpc("m", [], 1, {"head": ["number", "hash"]}).reading(body)
     assert reading.facts == {}
-    assert why in reading.why
+    assert why in reading.problem
 
 
 def test_json_rpc_error_in_an_http_get_response_yields_no_facts():
     body = '{"jsonrpc": "2.0", "id": -1, "error": {"code": -32603, "message": "Internal error"}}'
     reading = http("/status", 1, {"syncing": "result.syncing != null"}).reading(body)
     assert reading.facts == {}
-    assert reading.why == "/status returned error -32603: Internal error"
+    assert reading.problem == "/status returned error -32603: Internal error"
 
 
 @pytest.mark.parametrize(
@@ -135,11 +135,11 @@ def test_byte_order_mark_in_a_response_is_ignored():
 def test_nan_value_is_dropped_without_affecting_other_facts():
     reading = http("/", 80, {"height": "h", "load": "l"}).reading('{"h": 5, "l": NaN}')
     assert reading.facts == {"height": 5}
-    assert reading.why == "load is not a finite number (nan)"
+    assert reading.problem == "load is not a finite number (nan)"
 
 
 def test_response_without_any_mapped_fact_is_reported_with_its_keys():
-    assert reading_of({"other": "x", "id": 1}, {"height": "h", "synced": "s"}).why == (
+    assert reading_of({"other": "x", "id": 1}, {"height": "h", "synced": "s"}).problem == (
         "its response has no value for height, synced; its keys are other, id"
     )
 

@@ -11,7 +11,7 @@ TYPE = "# TYPE up gauge\n"
 
 def loaded(query):
     nodes = "{count: 1, run: [node], ports: {api: 80}}"
-    return load(f"seatrial: 1\nnetwork: {{driver: local, nodes: {nodes}, observe: {query}}}\n")
+    return load(f"seatrial: 2\nnetwork: {{driver: local, nodes: {nodes}, observe: {query}}}\n")
 
 
 def state_of(query):

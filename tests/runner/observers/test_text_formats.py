@@ -39,12 +39,12 @@ def test_prometheus_series_is_selected_by_its_labels():
 def test_selector_matching_several_series_yields_no_fact():
     reading = measured(sent='bytes_total{dir="out"}', height="height")
     assert reading.facts == {"height": 1200}
-    assert "2 series match 'bytes_total{dir=\"out\"}': add labels" in reading.why
+    assert "2 series match 'bytes_total{dir=\"out\"}': add labels" in reading.problem
 
 
 def test_series_without_a_value_yields_no_fact():
     assert measured(load="load").facts == {}
-    assert measured(leader="has_leader").why == "the metrics endpoint has no series has_leader"
+    assert measured(leader="has_leader").problem == "the metrics endpoint has no series has_leader"
 
 
 def test_prometheus_observer_asks_the_agent_only_for_the_metrics_that_its_facts_use():

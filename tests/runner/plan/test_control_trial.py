@@ -10,7 +10,7 @@ from runner.plan.control_trial import without_faults
 from runner.plan.planner import make
 from runner.scenario import load
 
-SCENARIO = """seatrial: 1
+SCENARIO = """seatrial: 2
 network: {driver: local, nodes: {count: 9, use: devnet}}
 limits: {lose_quorum: true}
 timeline:
@@ -36,12 +36,12 @@ def test_control_trial_keeps_targets_and_schedule_but_injects_nothing():
     healthy = NetworkModel(tuple(n.name for n in nodes))
     assert any(c.model != healthy for c in changes(full))
     assert all(c.model == healthy and not c.events for c in changes(quiet))
-    assert [e.name for e in quiet.scenario.expect] == ["after crash"]
+    assert [e.name for e in quiet.scenario.explicit] == ["after crash"]
     assert quiet.warnings == ()
 
 
 def test_control_trial_starts_late_nodes_and_expects_no_upgraded_version():
-    scenario = load("""seatrial: 1
+    scenario = load("""seatrial: 2
 network:
   driver: local
   nodes:
@@ -56,7 +56,7 @@ expect:
 """).scenario
     control = without_faults(scenario)
     assert [step.fault.claims() for step in control.timeline] == [{"started"}, {"undisturbed"}]
-    assert [one.that.parts for one in control.expect] == [scenario.expect[0].that.parts[:1]]
+    assert [one.that.parts for one in control.explicit] == [scenario.expect[0].that.parts[:1]]
 
 
 @pytest.mark.parametrize("kind", [k for k, f in faults.fault.catalogue().items() if not f.beside])

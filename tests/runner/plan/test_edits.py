@@ -10,7 +10,7 @@ from runner.plan.planner import activate, make
 from runner.scenario import load
 
 TEXT = """
-seatrial: 1
+seatrial: 2
 name: live
 seed: 5
 network: {driver: local, nodes: {count: 9, use: devnet}}
@@ -117,7 +117,7 @@ def test_finished_steps_are_pruned_and_their_names_can_be_reused(plan):
 def test_removing_the_timeline_keeps_the_steady_state_and_definitions():
     bare = edits.without_timeline(load(TEXT).scenario)
     assert bare.timeline == ()
-    assert [e.phase for e in bare.expect] == ["before"]
+    assert [e.phase for e in bare.explicit] == ["before"]
     step = {"when": "well", "within": "5s", "for": "1s", "kill": "n1", "name": "x"}
     assert edits.with_steps(make(bare, nodes_of(bare.network), 5), [step]).open_steps == ("x",)
 

@@ -8,7 +8,7 @@ from faults.fault import Pool
 from faults.fields import Targets
 from faults.partition import Partition
 from faults.select import select
-from runner.judge.decision.targets import Roster
+from runner.evidence.decision.targets import Roster
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.plan.render import formats
@@ -49,6 +49,6 @@ def test_plan_does_not_count_a_helper_as_a_participant(targets, line):
     groups.append({"group": "db", "names": "db", "count": 1, "run": ["db"], "helper": True})
     network = {"driver": "local", "nodes": groups, "participants": {"of": ["n", "signer"]}}
     timeline = [{"at": "1s", "for": "1s", "pause": {"of": targets}}]
-    loaded = load({"seatrial": 1, "network": network, "timeline": timeline}, file="test")
+    loaded = load({"seatrial": 2, "network": network, "timeline": timeline}, file="test")
     assert loaded.problems == []
     assert line in formats.text(make(loaded.scenario, describe_nodes(loaded.scenario.network), 1))

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from runner.judge.claims.blocked_ports import MAX_PROBES, PortMeasurement
+from runner.measurements.blocked_ports import MAX_PROBES, PortMeasurement
 from runner.networks.description import Group
 from runner.plan.changes import changes
 from runner.plan.model import PlanError

@@ -8,7 +8,7 @@ from runner.plan.descriptions import describe_targets
 from runner.plan.planner import make
 from runner.scenario import load
 
-TEXT = """seatrial: 1
+TEXT = """seatrial: 2
 network:
   driver: local
   nodes:

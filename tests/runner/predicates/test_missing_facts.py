@@ -2,7 +2,7 @@
 
 import pytest
 
-from runner.predicates.predicate import Answer
+from runner.evidence.findings.finding import Answer
 from tests.builders.journals import Journal, World, chain, found, names
 
 N = names(4)

@@ -11,6 +11,7 @@ from runner.plan.planner import make
 from runner.predicates.custom import NetworkCheck
 from runner.scenario import load
 from runner.scenario.model import Expectation, Named
+from tests.builders.formats import OWN_CHECKS
 from tests.builders.journals import Journal, World
 
 pytestmark = pytest.mark.long
@@ -55,7 +56,7 @@ def judged(expectation, *, empty=(), unit="slot", polls=None, seen=lambda node, 
     network = {"driver": "local", "units": {"slot": "1s"}, "nodes": groups, "participants": ["el", "cl"]}
     timeline = [{"at": "3s", "for": "2s", "isolate": "el1", "name": "split"}]
     scenario = load(
-        {"seatrial": 1, "network": network, "timeline": timeline, "expect": [expectation]}
+        {**OWN_CHECKS, "network": network, "timeline": timeline, "expect": [expectation]}
     ).scenario
     if check:
         scenario = replace(scenario, expect=(Expectation("custom", "always", Named(check)),))

@@ -2,8 +2,8 @@
 
 import pytest
 
+from runner.evidence.findings.finding import Answer
 from runner.judge.judge import judge
-from runner.predicates.predicate import Answer
 from runner.predicates.probe import Probe
 from runner.records.cause import Cause
 from tests.builders.journals import API, Journal, World, expect, found, names, scenario

@@ -3,7 +3,8 @@
 
 import pytest
 
-from runner.predicates.predicate import Answer, catalogue
+from runner.evidence.findings.finding import Answer
+from runner.predicates.predicate import catalogue
 from tests.builders.journals import API, Journal, World, chain, found, names
 from tests.builders.workload_events import Load
 
@@ -364,3 +365,10 @@ def test_fork_depth_is_measured_while_the_fork_exists():
     assert found(journal, "fork_depth <= 6").answer is VIOLATED
     assert found(journal, "fork_depth <= 7").answer is HELD
     assert found(journal, "fork_depth <= 0", at=7.5).answer is HELD
+
+
+def test_a_predicate_that_overrides_judge_is_refused_instead_of_ignored():
+    with pytest.raises(TypeError, match="NodeCheck"):
+
+        class Stricter(catalogue()["agree"], name="stricter"):
+            def judge(self, view): ...

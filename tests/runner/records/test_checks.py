@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from runner.campaigns.gate.damage import damage_in
+from runner.campaigns.trials.symptoms import damage_in
 from runner.predicates.predicate import Predicate, catalogue
 from runner.records.cause import Cause
 from runner.records.checks import DAMAGE, STANDARD

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from runner.engine.agent_events import JOURNALLED_EVENTS
-from runner.judge.state.index import JournalIndex
+from runner.state.index import JournalIndex
 from tests.builders.event_types import TYPES, type_errors
 
 ROOT = Path(__file__).parents[3]

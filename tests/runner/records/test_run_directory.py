@@ -46,7 +46,7 @@ def test_failure_to_create_the_run_directory_is_reported(tmp_path):
 def test_writing_results_leaves_no_temporary_files(tmp_path):
     directory = RunDirectory.create(tmp_path, "x")
     directory.write_verdict(VERDICT)
-    directory.write_junit("<testsuites/>")
+    directory.write(directory.junit, "<testsuites/>")
     directory.write_plan({"seed": 1})
     assert Verdict.from_json(json.loads(directory.verdict.read_text())) == VERDICT
     assert sorted(p.name for p in directory.path.iterdir()) == [
@@ -61,7 +61,7 @@ def test_resolved_scenario_is_written_as_plain_yaml(tmp_path):
     import yaml
 
     class Scenario:
-        resolved = {"seatrial": 1, "expect": ({"always": "no_crash"},), "about": "ü: x #y"}  # noqa: RUF012
+        resolved = {"seatrial": 2, "expect": ({"always": "no_crash"},), "about": "ü: x #y"}  # noqa: RUF012
 
     directory = RunDirectory.create(tmp_path, "x")
     directory.write_scenario(Scenario())

@@ -6,7 +6,7 @@ import string
 
 import pytest
 
-from faults.agent.excerpt import excerpt
+from faults.agent.protocol.excerpt import excerpt
 from runner.networks.agents import redaction
 from runner.redaction import Redactor, redact, register
 

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 from runner.campaigns.cluster import trial_job
 from runner.campaigns.model import Series
-from runner.campaigns.trial_processes import Processes
+from runner.campaigns.trials.trial_processes import Processes
 from runner.engine.observe.log_archive import LogArchive
 from runner.networks.deploy import secret_values
 from runner.networks.kubernetes.job import PodOptions, RunnerJob
@@ -32,7 +32,7 @@ def test_a_trial_process_gets_secrets_through_its_environment():
 
 def test_a_pod_gets_secrets_through_the_exec_api(monkeypatch):
     network = {"driver": "kubernetes", "namespace": "a", "nodes": {"find": {"statefulset": "node"}}}
-    data = {"seatrial": 1, "network": network, "chaostoolkit": {"secrets": {"db": {"pin": SECRET}}}}
+    data = {"seatrial": 2, "network": network, "chaostoolkit": {"secrets": {"db": {"pin": SECRET}}}}
     send = Mock()
     monkeypatch.setattr(RunnerJob, "send", send)
     monkeypatch.setattr("runner.networks.kubernetes.api_client.Cluster", Mock())

@@ -14,10 +14,12 @@ def group(values=None, each=(1.0, 2.0, 3.0), *, name="after split", within=15.0,
         "low_s": ordered[0], "high_s": ordered[-1], "confidence": 0.75, "never": never, "within_s": within,
         "each_s": list(each),
     }  # fmt: skip
+    estimate = {key.removesuffix("_s"): value for key, value in recovery.items()}
+    estimate |= {"quantity": "recovery", "of": name, "phase": "", "censored": never, "limit": within}
     return {
         "scenario": "split", "values": values or {}, "undisturbed": False, "trials": len(each),
         "held": len(each) - lost, "violated": lost, "inconclusive": 0, "holds": {"low": 0.4, "high": 1.0},
-        "sampled_s": 0.5, "recoveries": {name: recovery}, **more,
+        "sampled_s": 0.5, "recoveries": {name: recovery}, "quantities": [estimate], **more,
     }  # fmt: skip
 
 

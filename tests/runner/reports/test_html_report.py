@@ -147,7 +147,7 @@ def test_untrusted_text_cannot_inject_html_or_scripts(stored):
 
 
 def test_parameters_and_fault_settings_are_shown():
-    given = load("""seatrial: 1
+    given = load("""seatrial: 2
 parameters: {loss: 30%, tag: 1.10, note: "<img src=x> password=hunter2"}
 network: {driver: local, nodes: {count: 2, run: [node], env: {TAG: $tag, NOTE: $note}}}
 timeline:

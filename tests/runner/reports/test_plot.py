@@ -52,7 +52,7 @@ def test_several_scenarios_are_plotted_side_by_side():
 
 
 def test_plot_shows_the_percentage_of_held_trials_if_there_are_no_recovery_times():
-    labels = drawn(group({"few": "1"}, recoveries={}), group({"few": "2"}, recoveries={}))[1]
+    labels = drawn(group({"few": "1"}, quantities=[]), group({"few": "2"}, quantities=[]))[1]
     assert "trials that held (%)" in labels
     assert "There are no trials to show." in drawn()[1]
 

@@ -164,7 +164,7 @@ def test_steady_state_wait_shows_the_unmet_condition_when_all_nodes_respond():
             event(9, "end", why="error", detail="the agent ended", kept=False),
             "ended early (error): the agent ended",
         ),
-        (event(9, "missed", why="eye gone"), "a sample was missed: eye gone"),
+        (event(9, "missed", why="monitor gone"), "a sample was missed: monitor gone"),
         (event(9, "kept", verdict="violated", reasons=["because"]), "verdict: violated"),
         (event(9, "log", node="n1", pattern="panic", text="panic: \x1b[31mx"), "n1: panic: [31mx"),
         (

@@ -44,7 +44,7 @@ def test_names_and_figures_stay_whole_in_a_narrow_terminal(held):
         "y" * 70,
         "z" * 70,
     )
-    held["workload"] = {"payments": {**LOAD, "doubled": 109}}
+    held["workload"] = {"payments": {**LOAD, "duplicated": 109}}
     lines = lines_of(held, width=60, verbose=True)
     text = " ".join(" ".join(lines).split())
     assert all(part in text for part in (*names, "109 duplicated"))
@@ -142,7 +142,7 @@ def test_failed_or_unfinished_activity_is_not_shown_as_active_or_healed(held, he
 
 
 LOAD = {
-    "sent": 1650, "acknowledged": 1363, "refused": 137, "unknown": 150, "lost": 3, "doubled": None,
+    "sent": 1650, "acknowledged": 1363, "refused": 137, "unknown": 150, "lost": 3, "duplicated": None,
     "outage": {"from_s": 10.0, "to_s": 13.0}, "node_outage": {"from_s": 22.0, "to_s": 30.0, "node": "n4"},
     "latency": {"before": {"p50_ms": 3.9}, "during": {"p50_ms": 39.0}, "after": {"p50_ms": 2400.0}},
 }  # fmt: skip

@@ -9,7 +9,7 @@ NETWORK = "network: {driver: local, nodes: {count: 5, use: devnet}}\n"
 
 def scenario(*, step: str = "", expect: str = "", network: str = NETWORK, more: str = "") -> str:
     """A small scenario around one line of its timeline or its expectations."""
-    text = "seatrial: 1\n" + network + more
+    text = "seatrial: 2\n" + network + more
     if step:
         text += "timeline:\n" + "".join(f"  - {line}\n" for line in step.split("\n"))
     if expect:

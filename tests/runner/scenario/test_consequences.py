@@ -19,6 +19,8 @@ def problems(text):
     "text",
     [
         network(more="setup: [{run: [«[1]]}]"),
+        network(more="setup: [{copy: a, to: «[1]}]"),
+        network(more="setup: [{«run: null, within: 5s}]"),
         network("ports: {a: «x}", "observe: {http: /, facts: {a: a}}"),
         network("observe: {command: [a], facts: {b: «5}}") + "expect: [{always: b > 1}]",
         network("versions: «5") + "timeline: [{upgrade: {to: v2}}]",

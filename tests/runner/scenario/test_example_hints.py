@@ -61,6 +61,8 @@ NOT_APPLIED = {
     "write PATH=VALUE",
     "VERTEX: NEIGHBOURS",
     "'twins' needs 'driver: local'",
+    "this needs 'driver: local'",
+    "given a data folder",
     "with 'save: §'",
     # A warning, and a message that another one replaces.
     "warning: 'count' is",

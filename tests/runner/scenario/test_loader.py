@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from functools import partial
 from pathlib import Path
+from unittest.mock import ANY
 
 import pytest
 import yaml
@@ -125,7 +126,7 @@ def test_unnamed_steps_and_expectations_get_unique_names():
         ("kill-3", True),
         ("kill-3-2", False),
     ]
-    assert [e.name for e in parsed.expect] == ["after kill-3", "after kill-3 2", "always"]
+    assert [e.name for e in parsed.explicit] == ["after kill-3", "after kill-3 2", "always"]
 
 
 def test_node_groups_and_network_settings_are_parsed():
@@ -148,7 +149,7 @@ def test_network_override_does_not_change_the_scenario_directory(tmp_path):
     elsewhere = tmp_path / "elsewhere" / "network.yaml"
     elsewhere.parent.mkdir()
     elsewhere.write_text("driver: local\nnodes: {count: 2, use: devnet}\n")
-    (tmp_path / "s.yaml").write_text("seatrial: 1\n")
+    (tmp_path / "s.yaml").write_text("seatrial: 2\n")
     parsed = load(tmp_path / "s.yaml", network=elsewhere).scenario
     assert (Path(parsed.folder), Path(parsed.home)) == (elsewhere.parent, tmp_path)
 
@@ -171,13 +172,14 @@ def test_parameters_are_substituted_inside_strings():
 
 
 def test_protocol_time_units_resolve_from_the_devnet_layer_duration():
-    assert valid_scenario(scenario()).network.units == {"layer": 1.0}
+    standard = {"deadline": ANY, "failover": ANY}
+    assert valid_scenario(scenario()).network.units == {"layer": 1.0, **standard}
     own = (
         "network: {driver: local, units: {epoch: 4 layers, day: 2 epochs}, nodes: {count: 3, "
         "use: devnet, layer: 500ms}}\n"
     )
     parsed = valid_scenario(scenario(network=own))
-    assert parsed.network.units == {"layer": 0.5, "epoch": 2.0, "day": 4.0}
+    assert parsed.network.units == {"layer": 0.5, "epoch": 2.0, "day": 4.0, **standard}
     assert parsed.network.groups[0].options == {"layer": Duration(500, "ms")}
 
 
@@ -292,7 +294,7 @@ def test_set_option_applies_to_a_network_from_another_file():
 def test_error_in_a_network_file_is_reported_at_that_file(tmp_path):
     (tmp_path / "net.yaml").write_text("driver: local\nnodes: {cuont: 3, use: devnet}\n")
     main = tmp_path / "x.yaml"
-    main.write_text("seatrial: 1\nnetwork: net.yaml\nseeed: 1\n")
+    main.write_text("seatrial: 2\nnetwork: net.yaml\nseeed: 1\n")
     found = [str(p).replace(str(tmp_path), "") for p in load(main).problems]
     assert found == [
         "/x.yaml:3:1: unknown key 'seeed'; did you mean 'seed'?",
@@ -351,4 +353,4 @@ def test_step_records_its_source_line():
 
 def test_abort_condition_without_a_value_gives_exactly_one_error():
     network = {"driver": "local", "nodes": {"count": 3, "use": "devnet"}}
-    assert len(load({"seatrial": 1, "network": network, "abort": [{"when": None}]}).problems) == 1
+    assert len(load({"seatrial": 2, "network": network, "abort": [{"when": None}]}).problems) == 1

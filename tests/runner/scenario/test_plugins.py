@@ -8,6 +8,7 @@ from faults import plugins
 from runner.campaigns import trial_identity
 from runner.engine.exec_policy import exec_problems
 from runner.judge.judge import judge
+from runner.networks.drivers import DRIVERS
 from runner.predicates.predicate import catalogue
 from runner.scenario import load
 from runner.scenario.files import predicate_files
@@ -15,10 +16,10 @@ from runner.scenario.files.preset_files import INSTALLED
 from tests.builders.journals import Journal, World, names
 from tests.builders.plugin_package import PREDICATES, install
 
-DEVNET = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 3, use: devnet}}\n"
+DEVNET = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 3, use: devnet}}\n"
 WITH_FILE = DEVNET + "predicates: checks.py\nexpect: [{always: below}, {always: {not: {below: -1}}}]\n"
 WITH_PRESET = (
-    "seatrial: 1\nnetwork: {driver: local, nodes: {count: 3, run: [x], ports: {api: 80}}, observe: USE}\n"
+    "seatrial: 2\nnetwork: {driver: local, nodes: {count: 3, run: [x], ports: {api: 80}}, observe: USE}\n"
     "workload: USE\nexpect: [{always: tip > 0}]\n"
 )
 PRESET = """
@@ -36,7 +37,7 @@ def restart(tmp_path, monkeypatch):
         plugins._entry_points.cache_clear()
         sys.modules.pop("extra", None)
         monkeypatch.setattr(predicate_files, "_executed", {})
-        for registry in (catalogue(), INSTALLED):
+        for registry in (catalogue(), INSTALLED, DRIVERS):
             for cache in ("_added", "_plugins", "_errors"):
                 monkeypatch.setattr(registry, cache, {})
 
@@ -55,7 +56,8 @@ def valid(text, **options):
 
 
 def results(scenario):
-    return [e.verdict for e in judge(scenario, Journal(World(names(3)), 12).events()).expectations]
+    judged = judge(scenario, Journal(World(names(3)), 12).events()).expectations
+    return [one.verdict for one in judged[: len(scenario.explicit)]]
 
 
 def test_scenario_that_uses_only_built_in_names_loads_without_scanning_plugin_entry_points():
@@ -162,3 +164,42 @@ def test_commands_in_a_preset_file_require_allow_exec(tmp_path):
 def test_errors_in_a_preset_file_are_reported_with_their_position(tmp_path, text, message):
     (tmp_path / "kv.yaml").write_text(text)
     assert message in "\n".join(map(str, load(WITH_PRESET.replace("USE", "kv.yaml")).problems))
+
+
+DRIVER = """
+from typing import ClassVar
+from pydantic import field_validator
+from runner.networks.config import DriverKeys
+from runner.networks.drivers import DriverEntry
+
+class Keys(DriverKeys):
+    rack: str = ""
+    required_keys: ClassVar = {"rack": "the rack's name"}
+    _own: ClassVar = 1
+    MEMBER
+
+    @field_validator("rack")
+    @classmethod
+    def strip(cls, rack):
+        return rack.strip()
+
+ENTRY = DriverEntry(ARGUMENT="runner.networks.attach:AttachDriver", keys="extra:Keys")
+"""
+
+
+@pytest.mark.parametrize(
+    ("member", "argument", "rejected"),
+    [
+        ("is_local = True", "driver_class", None),
+        ("", "made_by", "made_by"),
+        ("needed: ClassVar = {}", "driver_class", "defines needed"),
+        ("here = True", "driver_class", "here"),
+        ("@classmethod\n    def unable(cls, network, condition): ...", "driver_class", "defines unable"),
+    ],
+)
+def test_a_driver_with_a_property_that_nothing_reads_is_rejected(tmp_path, member, argument, rejected):
+    source = DRIVER.replace("MEMBER", member).replace("ARGUMENT", argument)
+    install(tmp_path / "site", "extra", source, drivers={"rack": "ENTRY"})
+    network = "{driver: rack, rack: a, nodes: {count: 1, find: {netns: $name}}}"
+    problems = [str(problem) for problem in load(f"seatrial: 2\nnetwork: {network}").problems]
+    assert [rejected in problem for problem in problems[:1]] == ([True] if rejected else [])

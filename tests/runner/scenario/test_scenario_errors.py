@@ -83,7 +83,6 @@ STEPS = {
     "flap of what is momentary": ("{at: 1s, «flap: 5s, restart: n1}", "is instantaneous"),
     "two faults": ("{at: 1s, for: 5s, kill: n1, «pause: n2}", "a step takes one fault"),
     "no fault": ("«{at: 1s, for: 5s}", "needs one fault"),
-    "no moment": ("«{for: 5s, kill: n1}", "'at'"),
     "when without within": ("{«when: height >= 3, for: 5s, kill: n1}", "'within'"),
     "within without when": ("{at: 1s, «within: 3s, for: 5s, kill: n1}", "'when'"),
     "not a mapping": ("«kill n1", "a step must be a mapping"),
@@ -108,7 +107,6 @@ STEPS = {
         "must be shorter than 'for'",
     ),
     "roll and flap": ("{at: 1s, for: 5s, roll: 2s, «flap: 2s, kill: {pick: 2}}", "cannot be combined"),
-    "roll by nothing": ("{at: 1s, for: 5s, «roll: {batch: 2}, kill: {pick: 2}}", "'roll' needs"),
     "roll without patience": ("{at: 1s, for: 5s, «roll: {next: synced}, kill: {pick: 2}}", "'within'"),
     "heal of what never ends": ("{at: 1s, for: rest, «heal: 5s, kill: {pick: 2}}", "never ends"),
     "link without a condition": ("{at: 1s, for: 5s, link: «{of: n1}}", "at least one of delay, jitter"),
@@ -197,7 +195,7 @@ WHOLE = {
     "a network's file": ("«driver: local\nnodes: {count: 3, use: devnet}\n", "is a network file"),
     "wrong version": ("seatrial: «3\n" + NETWORK, "seatrial: 2"),
     "no version": ("«" + NETWORK, "'seatrial: 2' is missing"),
-    "no network": ("«seatrial: 1\ntimeline: []\n", "'network' is missing"),
+    "no network": ("«seatrial: 2\ntimeline: []\n", "'network' is missing"),
     "not a mapping": ("«- seatrial\n", "a scenario must be a mapping"),
     "sweep of nothing": (
         scenario(more="sweep: {«x: [1]}\n"),
@@ -234,7 +232,7 @@ WHOLE = {
     "an alias": (scenario(more="about: «*a\n"), "anchors and aliases"),
     "a tag": (scenario(more="seed: «!!int 1\n"), "tags are not supported"),
     "a merge key": (scenario(more="limits: {«<<: {}}\n"), "merge keys"),
-    "two documents": (scenario(more="«---\nseatrial: 1\n"), "one YAML document"),
+    "two documents": (scenario(more="«---\nseatrial: 2\n"), "one YAML document"),
     "a tab": (scenario(more="limits:\n«\ttime: 5m\n"), "tab"),
     "an open list": (scenario(more="abort: [{when: synced}\n«seed: 1\n"), "not closed"),
     "a step after the end": (
@@ -468,6 +466,10 @@ DISCOVERY_ERRORS = {
         "not to an existing network",
     ),
 }
+FORMAT_1_STEPS = {
+    "no moment": ("«{for: 5s, kill: n1}", "'at'"),
+    "roll by nothing": ("{at: 1s, for: 5s, «roll: {batch: 2}, kill: {pick: 2}}", "'roll' needs"),
+}
 
 
 def cases() -> dict[str, tuple[str, str]]:
@@ -477,12 +479,16 @@ def cases() -> dict[str, tuple[str, str]]:
         f"expectation: {k}": (scenario(step=SPLIT, expect=e), message)
         for k, (e, message) in EXPECTATIONS.items()
     }
+    out |= {
+        f"format 1 step: {k}": (scenario(step=step).replace("seatrial: 2", "seatrial: 1"), message)
+        for k, (step, message) in FORMAT_1_STEPS.items()
+    }
     out |= {f"whole: {k}": v for k, v in WHOLE.items()}
     out |= {
-        f"network: {k}": ("seatrial: 1\n" + network, message) for k, (network, message) in NETWORKS.items()
+        f"network: {k}": ("seatrial: 2\n" + network, message) for k, (network, message) in NETWORKS.items()
     }
     out |= {
-        f"sought: {k}": ("seatrial: 1\n" + network, message)
+        f"sought: {k}": ("seatrial: 2\n" + network, message)
         for k, (network, message) in DISCOVERY_ERRORS.items()
     }
     return out
@@ -506,7 +512,7 @@ def test_scenario_from_which_the_error_cases_are_derived_is_itself_valid():
 
 def test_errors_of_a_file_with_many_mistakes_match_the_snapshot(snapshot):
     text = """\
-seatrial: 1
+seatrial: 2
 name: halves
 sed: 7
 network:
@@ -539,7 +545,7 @@ limits: {time: 30, hit: 40}
 
 def test_docker_and_kubernetes_network_errors_match_the_snapshot(snapshot):
     text = """\
-seatrial: 1
+seatrial: 2
 name: testnet
 network:
   driver: kubernetes

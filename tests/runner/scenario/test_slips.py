@@ -7,7 +7,7 @@ from runner.networks.command_variables import substitute
 from runner.networks.deploy.variables import expand
 from runner.scenario.loader import load
 
-HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 7, use: devnet}}\n"
+HEAD = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 7, use: devnet}}\n"
 
 
 @pytest.mark.parametrize(
@@ -54,7 +54,7 @@ def test_text_may_resemble_a_slip(text):
 
 def loaded_argument(text):
     nodes = f"{{count: 1, run: [node, $x, '{text}']}}"
-    return load(f"seatrial: 1\nparameters: {{x: 5}}\nnetwork: {{driver: local, nodes: {nodes}}}\n")
+    return load(f"seatrial: 2\nparameters: {{x: 5}}\nnetwork: {{driver: local, nodes: {nodes}}}\n")
 
 
 @pytest.mark.parametrize(

@@ -18,7 +18,7 @@ from runner.scenario import load
 def test_missing_template_file_is_rejected(tmp_path, source, setup, problems):
     (tmp_path / "n1.conf").touch()
     (tmp_path / "s.yaml").write_text(f"""
-seatrial: 1
+seatrial: 2
 network: {{driver: local, nodes: {{count: 2, run: [node], files: {{node.conf: {source}}}}}{setup}}}
 timeline: [{{at: 0s, for: 1s, pause: n2}}]
 expect: [{{always: no_crash}}]

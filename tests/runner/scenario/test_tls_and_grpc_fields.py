@@ -59,7 +59,7 @@ def test_source_file_given_as_a_descriptor_set_is_rejected_with_the_fix():
 
 
 @pytest.mark.parametrize(
-    ("outcome", "responds"), [("relay late", None), ("gRPC query: x", None), ("timeout", False)]
+    ("outcome", "responds"), [("too large", None), ("gRPC query: x", None), ("timeout", False)]
 )
 def test_node_is_not_marked_unresponsive_if_its_query_fails_inside_seatrial(outcome, responds):
     state = QueryState(QUERY, max_missed_samples=2)

@@ -20,11 +20,11 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT))
 
-from faults.agent import timeline  # noqa: E402
+from faults.agent.clock.skew_formula import offset_at  # noqa: E402
 from faults.agent.event_loop import now  # noqa: E402
-from faults.agent.fault_lapses import Lapses  # noqa: E402
 from faults.agent.monitor import sampler  # noqa: E402
-from faults.agent.skew_formula import offset_at  # noqa: E402
+from faults.agent.scheduling import timeline  # noqa: E402
+from faults.agent.scheduling.fault_lapses import Lapses  # noqa: E402
 
 LATE_S = float(os.environ["SABOTAGE_LATE"])
 EARLY_S = 1.5

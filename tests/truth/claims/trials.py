@@ -13,7 +13,9 @@ from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.records.blind_spots import CaughtDefect
 from runner.scenario import load
+from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from runner.scenario.model import Scenario
+from tests.builders.formats import OWN_CHECKS
 from tests.builders.journals import EVERY, ZERO, Journal, World, names
 from tests.builders.workload_events import Load
 from tests.truth.claims.defects import WHOLE_NETWORK, Switch, defective
@@ -21,6 +23,7 @@ from tests.truth.claims.defects import WHOLE_NETWORK, Switch, defective
 NODES = names(5)
 RATE = 10
 PER_SEED = 6
+RECOVERY_S = 8
 LIVENESS = (
     "up",
     "connected",
@@ -55,6 +58,7 @@ class Plan:
     expect: list[dict[str, Any]]
     until: float
     has_workload: bool
+    has_standard_checks: bool
 
 
 class Trial(NamedTuple):
@@ -72,10 +76,10 @@ def trials(seed: int) -> Iterator[Trial]:
     plan = _plan(rng, seed)
     scenario, events = _scenario(plan), simulate(plan, Switch())
     # Keep the expectations that the healthy network meets.
-    results = judge(scenario, events).expectations
-    plan.expect = [one for one, result in zip(plan.expect, results, strict=True) if result.verdict == "held"]
+    held = {one.name for one in judge(scenario, events).expectations if one.verdict == "held"}
+    plan.expect = [one for one, read in zip(plan.expect, scenario.explicit, strict=True) if read.name in held]
     scenario = _scenario(plan)
-    verdict = with_blind_spots(judge(scenario, events), scenario, events)
+    verdict = with_blind_spots(judge(scenario, events), scenario, events, requested=True)
     assert verdict.blind_spot_analysis != "failed"
     claims = rng.sample(verdict.would_have_caught, len(verdict.would_have_caught))
     switches = [(claim, switch) for claim in claims if (switch := _switch(rng, plan, claim))]
@@ -103,7 +107,10 @@ def _plan(rng: Random, seed: int) -> Plan:
     for one in expect:  # a total cannot have a tolerance
         if "gain" in str(one):
             one.pop("tolerate", None)
-    return Plan(seed, faults, expect, t, has_workload)
+    has_standard_checks = seed % 2 == 0 and not has_workload  # the load begins too late for a baseline
+    if has_standard_checks:
+        t = max(t, faults[-1].end + RECOVERY_S + RECOVERY_HOLD_S + 0.6)
+    return Plan(seed, faults, expect, t, has_workload, has_standard_checks)
 
 
 def _scenario(plan: Plan) -> Scenario:
@@ -113,9 +120,8 @@ def _scenario(plan: Plan) -> Scenario:
     ]
     workload = {"workload": {"send": "transactions", "rate": f"{RATE}/s"}} if plan.has_workload else {}
     network = {"driver": "local", "nodes": {"count": len(NODES), "use": "devnet"}}
-    loaded = load(
-        {"seatrial": 1, "network": network, "timeline": timeline, "expect": plan.expect, **workload}
-    )
+    head = {"seatrial": 2, "recovery": f"{RECOVERY_S}s"} if plan.has_standard_checks else OWN_CHECKS
+    loaded = load({**head, "network": network, "timeline": timeline, "expect": plan.expect, **workload})
     assert loaded.scenario is not None, loaded.problems
     return loaded.scenario
 

@@ -16,6 +16,7 @@ from tests.truth.edges.scripts import (
     ROUND_S,
     SAFETY,
     SERVICE,
+    Checks,
     Fault,
     Script,
     Spells,
@@ -40,18 +41,21 @@ _STANDARD_WEIGHTS = dict.fromkeys(
     ("rollback", "crash", "rewrite", "silence", "isolation", "lag", "halt"), 2.0
 )
 _STANDARD_WEIGHTS |= {"refusal": 1, "bad stop": 0.5}
-_STANDARD_SHARE, _HEALTHY_SHARE = 0.05, 0.2
+_CHECKS: dict[Checks, float] = {"standard": 0.12, "both": 0.48, "own": 0.4}
+_HEALTHY_SHARE = 0.2
 _DISTANCES_S = (0.0, 0.01, 0.04, 0.08, 0.15, 0.3, 0.6, 1.2, 2.5)
 
 
-def random_script(seed: int) -> Script:
+def random_script(seed: int, checks: Checks | None = None) -> Script:
+    """Draw the run of a seed. ``checks`` replaces the first choice."""
     rng = Random(seed)
-    is_standard = rng.random() < _STANDARD_SHARE
-    weights = _STANDARD_WEIGHTS if is_standard else _WEIGHTS
+    (drawn,) = rng.choices(list(_CHECKS), list(_CHECKS.values()))
+    checks = checks or drawn
+    weights = _STANDARD_WEIGHTS if checks == "standard" else _WEIGHTS
     (topic,) = rng.choices(list(weights), list(weights.values()))
     step = rng.choice(_STEPS_BY_TOPIC.get(topic, _STEPS))
     polls_s = (0.004, 0.1) if topic in GRADED and rng.random() < 0.5 else (0.004, 0.004, 0.1, 0.44, 0.44, 0.8)
-    can_waive = is_standard and topic != "halt" and step not in ("join", "leave")
+    can_waive = checks == "standard" and topic != "halt" and step not in ("join", "leave")
     script = Script(
         seed,
         topic,
@@ -62,7 +66,7 @@ def random_script(seed: int) -> Script:
         boot_s=rng.choice((0.01, 0.01, 0.1, 0.6, 1.4)),
         back_off_s=rng.choice((0.3, 3, 3, 14, 14, 40)) if step != "roll" and rng.random() < 0.08 else 0.0,
         lag_s=rng.choice((0.01, 0.7, 1.5, 2.8)) if rng.random() < 0.25 else 0.0,
-        is_standard=is_standard,
+        checks=checks,
         waived_node="n2" if can_waive and rng.random() < 0.3 else "",
     )
     for vary in (_with_windows, _with_pace, _with_load, _with_disturbances):
@@ -89,7 +93,7 @@ def _with_windows(script: Script, rng: Random) -> Script:
 
 def _with_pace(script: Script, rng: Random) -> Script:
     is_rare = rng.random() < (0.4 if script.topic == "flag" else 0.25)
-    if script.is_standard or script.topic in ("halt", "lag"):
+    if not script.has_own or script.topic in ("halt", "lag"):
         block_s, every_s = rng.choice((0.3, 0.7, 1.0)), 2 if is_rare and script.topic == "halt" else ROUND_S
         return replace(script, block_s=block_s, every_s=every_s, zero=script.zero + 4 * max(block_s, every_s))
     if is_rare and script.topic in ("rollback", "change", "flag"):
@@ -159,7 +163,8 @@ def _with_defect(script: Script, rng: Random) -> Script:
         part, slow_share = rng.uniform(0.25, 1), rng.uniform(0.03, 0.16)
         at, one_in = script.heal - part * script.fault_s, round(part / slow_share)
         return replace(script, at=at, size=rng.choice((0.15, 0.5, 0.5, 1.0)), one_in=one_in)
-    if script.topic == "refusal" and not script.is_standard and rng.random() < 0.25:
+    # To the standard checks, a node that refuses writes from the start is read-only.
+    if script.topic == "refusal" and not script.has_standard and rng.random() < 0.25:
         return replace(script, at=-script.zero)
     if script.topic == "halt" and script.has_during and rng.random() < 0.6:
         lasts_s = rng.uniform(0.1, 0.9) * script.fault_s

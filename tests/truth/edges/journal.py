@@ -101,7 +101,7 @@ class Recorder:
                     post(sample["at"] + sample["took_s"], host, sample)
             elif message["event"] == "sample":
                 for merged in merger.take(host, message):
-                    if script.is_standard or script.topic == "isolation":
+                    if script.has_standard or script.topic == "isolation":
                         pairs = connections(script, merged["at"] - script.zero)
                         merged["sockets"] = {"edges": [[a, b, 10, 1] for a, b in pairs]}
                     fields = observation.convert_sample(merged, merged["at"], self.monitors, None, {})
@@ -159,7 +159,7 @@ class Recorder:
 
     def _final_stop(self, t: float) -> Iterator[Event]:
         script, at = self._script, self._at
-        if script.is_standard and not script.is_graceful and script.step != "leave":
+        if script.has_standard and not script.is_graceful and script.step != "leave":
             code = -11 if script.shows("bad stop", "n3", t) else 0
             yield at(t, "final_stop", nodes=["n3"])
             yield at(t + 0.002, "stopping", node="n3", signal="term", timeout_s=10.0)

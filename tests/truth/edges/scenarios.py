@@ -11,10 +11,13 @@ from runner.plan.model import Plan
 from runner.plan.planner import make
 from runner.scenario.loader import load
 from runner.scenario.model import Scenario
+from tests.builders.formats import OWN_CHECKS
 from tests.truth.edges.scripts import BEGIN, LASTING, LEAK_LIMIT, NODES, ROUND_S, Script
 from tests.truth.edges.store import TIMEOUT_S
 from tests.truth.faults import DELAY_S
 
+OWN = "in-"
+"""Begins the name of each expectation that is not a standard check."""
 LINE = "marker"
 FAILOVER_S, LATENCY_S, PERCENTILE = 3.0, 0.4, 95
 _API = {"ports": {"api": 8000}}
@@ -47,11 +50,10 @@ def scenario_of(script: Script) -> tuple[Scenario, Plan]:
     if later := script.later:
         times = {"at": f"{later.start:g}s", "for": f"{later.end - later.start:g}s"}
         timeline.append({**times, **_fault(script, later.kind, later.node), "name": later.name})
-    document: dict[str, Any] = {"network": _network(script), "timeline": timeline}
-    if script.is_standard:
-        document |= {"seatrial": 2, "recovery": f"{script.within_s:g}s"}
-    else:
-        document |= {"seatrial": 1, "expect": _expectations(script)}
+    document: dict[str, Any] = {"seatrial": 2, "network": _network(script), "timeline": timeline}
+    document |= {"recovery": f"{script.within_s:g}s"} if script.has_standard else OWN_CHECKS
+    if script.has_own:
+        document["expect"] = _expectations(script)
     if script.waived_node:
         document["waive"] = [
             {"check": one, "nodes": script.waived_node, "reason": "known"} for one in _WAIVED
@@ -96,13 +98,14 @@ def _network(script: Script) -> dict[str, Any]:
 
 def _queries(script: Script) -> list[dict[str, Any]]:
     ping = {"http": "/ping", "facts": {"role": "role"}}
-    if script.topic in ("rewrite", "stuck"):
+    skips_blocks = not script.has_own and max(script.poll_s.values()) > ROUND_S and script.every_s == ROUND_S
+    if script.topic in ("rewrite", "stuck") or skips_blocks:
         tip = {"http": "/facts", "facts": _BLOCK | {"height": "height"}}
         return [tip, {"http": "/block/$height", "facts": _BLOCK}]
     if not (script.has_chain or script.topic in ("rollback", "change", "flag") or script.gauge == "x"):
         return [ping]
     fact = "height" if script.has_chain else "x"
-    query = {"http": "/facts", "facts": {fact: fact} | (_BLOCK if script.is_standard else {})}
+    query = {"http": "/facts", "facts": {fact: fact} | ({} if script.has_own else _BLOCK)}
     return [query] if script.every_s == ROUND_S else [ping, query | {"every": f"{script.every_s:g}s"}]
 
 
@@ -118,11 +121,11 @@ def _expectations(script: Script) -> list[dict[str, Any]]:
     that, within = _condition(script), f"{script.within_s:g}s"
     windows = {
         "always": {"always": that},
-        "after": {"after": "hit", "within": within, "hold": "1s", "that": that},
+        "after": {"after": "hit", "within": within, "hold": f"{script.hold_s:g}s", "that": that},
         "during": {"during": "hit", "that": that},
     }
     if script.topic == "halt":
         windows["always"] = {"always": {"available": {"within": within, "fact": "height"}}}
         windows["during"]["within"] = f"{FAILOVER_S:g}s"
     phases = (one for one in _PHASES.get(script.topic, windows) if script.has_during or one != "during")
-    return [windows[phase] | {"name": f"in-{phase}"} for phase in phases]
+    return [windows[phase] | {"name": OWN + phase} for phase in phases]

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from math import inf
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 NODES = ("n1", "n2", "n3")
 BEGIN, ROUND_S = 1.0, 0.5
@@ -24,6 +24,8 @@ REPLACED = {
     **dict.fromkeys(("restart all", "roll"), NODES),
     "restart two": NODES[1:],
 }
+
+Checks = Literal["own", "standard", "both"]
 
 
 class Outage(NamedTuple):
@@ -74,7 +76,8 @@ class Script:
     every_s: float = ROUND_S
     lag_s: float = 0.0
     """The longest delay of the messages from the host of n3; 0 if there is only one host."""
-    is_standard: bool = False
+    checks: Checks = "own"
+    """What judges the run: the scenario's own expectations, the standard checks, or both."""
     waived_node: str = ""
     fault_s: float = 6.0
     roll_s: float = 4.0
@@ -96,6 +99,14 @@ class Script:
     one_in: int = 1
 
     @property
+    def has_own(self) -> bool:
+        return self.checks != "standard"
+
+    @property
+    def has_standard(self) -> bool:
+        return self.checks != "own"
+
+    @property
     def is_healthy(self) -> bool:
         return self.at == inf
 
@@ -113,7 +124,7 @@ class Script:
 
     @property
     def has_chain(self) -> bool:
-        return self.is_standard or self.topic in ("halt", "lag", "rewrite", "stuck")
+        return not self.has_own or self.topic in ("halt", "lag", "rewrite", "stuck")
 
     @property
     def heal(self) -> float:
@@ -140,13 +151,17 @@ class Script:
         return self.ended + self.within_s
 
     @property
+    def hold_s(self) -> float:
+        return 5.0 if self.has_standard else 1.0
+
+    @property
     def closes(self) -> float:
-        return self.deadline + (5.0 if self.is_standard else 1.0)
+        return self.deadline + self.hold_s
 
     @cached_property
     def over(self) -> float:
         """The end of the run, which is no earlier than the engine's."""
-        is_graded = self.topic in GRADED or self.is_standard
+        is_graded = self.topic in GRADED or self.has_standard
         if self.topic == "stuck" or (is_graded and self.is_disturbed):
             return max(self.closes, self.later.end if self.later else 0) + 13
         return self.closes + (7 if self.gauge and self.spells else 3 if is_graded else 1.5)

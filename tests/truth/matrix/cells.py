@@ -1,4 +1,12 @@
-"""The cells of the matrix, and the verdict that each must get. Uses no product code."""
+"""The cells of the matrix, and the verdict that each must get. Uses no product code.
+
+``healthy`` and ``blip`` must hold, and so must ``lapse``, unless ``tolerate`` never excuses the defect.
+``bystander``, ``subject`` and ``later`` must be violated. ``early`` must never hold. ``recurring`` must be
+violated in ``after``, and never hold in ``always``.
+
+A cell that the scenario language refuses, or that the manual leaves open, is not judged. It carries its
+reason, and ``--matrix`` counts these cells by reason.
+"""
 
 from __future__ import annotations
 

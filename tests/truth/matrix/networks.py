@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from tests.builders.formats import OWN_CHECKS
 from tests.truth.matrix.situations import PEER_PORT, Situation
 
 API = {"ports": {"api": 8000}}
@@ -70,7 +71,7 @@ def document(topic: str, situation: Situation, expect: list[dict[str, Any]]) -> 
     if topic in SLOTTED:
         network["units"] = {"slot": "1s"}
     network["operations"] = {"remove": {"http": "/remove", "post": {}, "leaves": True, **API}}
-    scenario = {"seatrial": 1, "network": network, "limits": {"lose_quorum": True}}
+    scenario = {**OWN_CHECKS, "network": network, "limits": {"lose_quorum": True}}
     if topic in WORKLOADS:
         voters = ["core", "late"] if is_late else ["core"]
         load = WORKLOADS[topic] | {"timeout": "1s", "to": voters}

@@ -1,4 +1,9 @@
-"""Two properties that relate the verdicts of two cells, whatever those should be. Uses no product code."""
+"""Two properties that relate the verdicts of two cells, whatever those should be. Uses no product code.
+
+- Filling a gap that is longer than the resolution never turns held into violated, or the reverse.
+- Faults with the same effect give the same verdict: ``isolate``, a cut of the peer port and total loss; a
+  fast ``restart`` and a short ``kill``; a member that left and one killed for good.
+"""
 
 from __future__ import annotations
 

@@ -4,7 +4,7 @@ import re
 from dataclasses import asdict
 from itertools import combinations, takewhile
 
-from runner.judge.live import LiveJudge
+from runner.judge.live.live_judge import LiveJudge
 from runner.scenario import load
 from tests.builders.journals import Journal, World
 from tests.builders.workload_events import Load

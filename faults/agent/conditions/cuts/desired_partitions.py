@@ -1,11 +1,21 @@
-"""The full and port-specific partitions that the desired state requests. No I/O."""
+"""The full and port-specific partitions that the desired state requests. No I/O.
+
+Each section of the state has ``blocks``, which are lists of node names, and ``cut``:
+
+- In ``cuts``, ``[i, j]`` drops the packets from block i to block j.
+- In ``port_cuts``, ``[i, j, ports]`` drops those whose destination is a listed port of the receiver, or whose
+  source is a listed port of the sender, also on established connections. A port is a number or a declared
+  name.
+- In ``rejects``, ``[i, j, {"ports": ports}]`` makes a cut answer with a TCP RST or an ICMP error. An empty
+  list stands for all ports.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
-from faults.agent.ports import Port, Ports, read_port_references
+from faults.agent.protocol.ports import Port, Ports, read_port_references
 
 PARTS = ("cuts", "port_cuts", "rejects")
 """The STATE keys that describe partitions."""

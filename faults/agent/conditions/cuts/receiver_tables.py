@@ -22,9 +22,9 @@ from faults.agent.conditions.cuts.ruleset import (
     ruleset,
 )
 from faults.agent.conditions.cuts.set_elements import Sets, wanted_sets
+from faults.agent.conditions.leased_table import FAMILY, LeasedTable
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.kernel import nft
-from faults.agent.kernel.leased_table import FAMILY, LeasedTable
 from faults.agent.undo import UndoLog
 
 

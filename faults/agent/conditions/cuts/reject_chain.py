@@ -13,7 +13,7 @@ import socket
 import struct
 
 from faults.agent.kernel import nft
-from faults.agent.ports import HEARTBEAT_PORT, SCAN_PORT
+from faults.agent.protocol.ports import HEARTBEAT_PORT, SCAN_PORT
 
 CHAIN = "refuse"
 UNSUPPORTED = "this kernel cannot reject packets ({}): load nft_reject (Linux 5.11), or remove 'reject'"

@@ -31,9 +31,9 @@ from typing import Any
 
 from faults.agent.conditions.cuts import reject_chain
 from faults.agent.conditions.cuts.set_elements import REFUSAL, REJECT, Sets
+from faults.agent.conditions.leased_table import FAMILY, alive_set, remove_from, unless_alive
 from faults.agent.discovery.location import pack_address
 from faults.agent.kernel import nft
-from faults.agent.kernel.leased_table import FAMILY, alive_set, remove_from, unless_alive
 
 TABLE = "seatrial"
 _CHAIN = "ingress"

@@ -3,6 +3,11 @@
 For a node with its own namespace, all packets from a partitioned peer's addresses are dropped. For a node in
 a shared namespace, only packets to its declared ports and replies from the peer's declared ports are dropped.
 Port-specific partitions use the same elements in both cases.
+
+The runner's SSH connection always passes. A cut misses a client that connects to a node in the same namespace
+from an unbound socket, because its packets have the destination's address as their source. Nodes that share
+an address cannot be cut from each other or have different cuts, and a node in a shared namespace must declare
+ports.
 """
 
 from __future__ import annotations
@@ -15,8 +20,8 @@ from faults.agent.address_aliases import Alias
 from faults.agent.conditions.cuts.desired_partitions import Blocks, DesiredPartitions, refuse_unknown
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.remote_nodes import PEER
-from faults.agent.monitor.node_registry import probe_ports
-from faults.agent.ports import Port, numbers
+from faults.agent.protocol.ports import Port, numbers
+from faults.agent.worker.node_registry import probe_ports
 
 Sets = Mapping[str, frozenset[bytes]]
 """The set elements of one namespace, by set name. Omitted sets are empty."""

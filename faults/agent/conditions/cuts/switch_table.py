@@ -37,7 +37,7 @@ from faults.agent.conditions.cuts import reject_chain
 from faults.agent.conditions.cuts.desired_partitions import DesiredPartitions, refuse_unknown
 from faults.agent.kernel import nft
 from faults.agent.lab_network import LabLocation
-from faults.agent.ports import Ports, numbers
+from faults.agent.protocol.ports import Ports, numbers
 
 TABLE = "seatrial"
 _ALIVE, _BLOCK, _CUT = ("alive", 1), ("block", 2), ("cut", 3)

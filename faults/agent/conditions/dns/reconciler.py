@@ -22,6 +22,9 @@ for a resolver on the node's loopback. Each namespace has one table::
 A response repeats the question section. The queried name starts at a fixed offset, but subdomains must fail
 too, so there is a rule for each offset at which the blocked suffix could start. Matching is case-insensitive.
 Hosts files, DNS over TLS or HTTPS, and multicast DNS are not affected.
+
+The state's ``dns`` maps a node to its failing names. It is refused in a shared namespace. The first dropped
+response to a query of the node itself emits ``dns_dropped``.
 """
 
 from __future__ import annotations
@@ -32,10 +35,10 @@ from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar
 
 from faults.agent.conditions.kind import Done
+from faults.agent.conditions.leased_table import FAMILY, LeasedTable, alive_set, remove_from, unless_alive
 from faults.agent.conditions.limits.cgroups import Owner
 from faults.agent.event_loop import now as current_time
 from faults.agent.kernel import nft
-from faults.agent.kernel.leased_table import FAMILY, LeasedTable, alive_set, remove_from, unless_alive
 from faults.agent.kernel.syscalls import CLONE_NEWNET, unshare
 from faults.agent.node_state import Emit, Node
 from faults.agent.processes.reconciler import Nodes

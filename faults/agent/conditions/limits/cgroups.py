@@ -22,7 +22,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Any
 
-from faults.agent.conditions.limits.cgroup_hierarchies import (
+from faults.agent.kernel.cgroup_hierarchies import (
     IO,
     Hierarchy,
     find,

@@ -12,8 +12,8 @@ import os
 from collections.abc import Mapping
 from typing import Any
 
-from faults.agent.conditions.limits.cgroup_hierarchies import read
 from faults.agent.conditions.limits.cgroups import Cgroup, CgroupError
+from faults.agent.kernel.cgroup_hierarchies import read
 from faults.agent.kernel.mounts import mount_at
 from faults.agent.kernel.syscalls import reconfigure
 

@@ -12,7 +12,9 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from faults.agent.conditions.limits import disk_throttle
-from faults.agent.conditions.limits.cgroup_hierarchies import (
+from faults.agent.conditions.limits.cgroups import Cgroup, CgroupError
+from faults.agent.conditions.limits.oom_victims import choose_victims, memory_of
+from faults.agent.kernel.cgroup_hierarchies import (
     ACCOUNT,
     CPU,
     IO,
@@ -21,8 +23,6 @@ from faults.agent.conditions.limits.cgroup_hierarchies import (
     read,
     with_controller,
 )
-from faults.agent.conditions.limits.cgroups import Cgroup, CgroupError
-from faults.agent.conditions.limits.oom_victims import choose_victims, memory_of
 from faults.agent.undo import UndoLog, start_ticks
 
 RESOURCES = {"cpu": (CPU, ACCOUNT), "memory": (MEMORY,), "disk_bytes_s": (IO,)}

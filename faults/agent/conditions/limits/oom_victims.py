@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from faults.agent.conditions.limits.cgroup_hierarchies import read
+from faults.agent.kernel.cgroup_hierarchies import read
 
 SLACK = 1.05
 """Tolerated ratio of usage to limit, because shared memory cannot be attributed exactly."""

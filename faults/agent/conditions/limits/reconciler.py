@@ -2,6 +2,11 @@
 
 ``node_limits`` (cgroups) and ``disk_full`` (full disks) apply the limits to one node. Limits do not expire.
 If the agent is killed, its undo records and cgroup names identify what must be cleaned up.
+
+The state's ``limits`` maps a node to any of ``cpu`` (cores), ``memory`` (bytes), ``disk_bytes_s`` and
+``disk_full``. New processes join the node's cgroup at the next periodic check, and a process that another
+program moves out is a lapse. An attached node's data folder must be a mount point, so that the fault cannot
+fill the host's file system.
 """
 
 from __future__ import annotations
@@ -12,11 +17,11 @@ from typing import Any, ClassVar
 
 from faults.agent.conditions.kind import Done
 from faults.agent.conditions.limits import disk_throttle
-from faults.agent.conditions.limits.cgroup_hierarchies import CPU, IO, MEMORY, find
 from faults.agent.conditions.limits.cgroups import CgroupError, Owner, works
-from faults.agent.conditions.limits.disk_full import Ballast, TmpfsShrinker, can_fill
 from faults.agent.conditions.limits.node_limits import RESOURCES, NodeLimits
+from faults.agent.disks.disk_full import Ballast, TmpfsShrinker, can_fill
 from faults.agent.event_loop import Loop, Timer, now
+from faults.agent.kernel.cgroup_hierarchies import CPU, IO, MEMORY, find
 from faults.agent.node_state import Emit, Node
 from faults.agent.processes.reconciler import Nodes
 from faults.agent.undo import UndoLog

@@ -1,6 +1,11 @@
 """Measurement of nodes' CPU time and memory use, and a test write to their data folders.
 
 Values come from the node's cgroups where available, otherwise from its processes in /proc.
+
+In the reply, ``memory`` is the processes' anonymous and shared memory. The ``_limit`` fields are read from
+the kernel, and are null without a limit. In ``disk``, ``accepts_bytes_s`` is the rate at which the timed
+writes returned, which is what applications experience, and ``bytes_s`` includes the flush. After a timeout,
+``most_bytes_s`` is an upper bound on the first. ``why`` explains a failed write or an unknown speed.
 """
 
 from __future__ import annotations
@@ -10,13 +15,13 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from faults.agent.conditions.limits.cgroup_hierarchies import ACCOUNT, CPU, IO, MEMORY, table
 from faults.agent.conditions.limits.cgroups import Cgroup
 from faults.agent.conditions.limits.node_limits import NO_LIMITS
 from faults.agent.conditions.limits.oom_victims import memory_of
 from faults.agent.conditions.limits.reconciler import LimitsReconciler
 from faults.agent.conditions.limits.write_probe import WriteProbe
 from faults.agent.event_loop import Loop, now
+from faults.agent.kernel.cgroup_hierarchies import ACCOUNT, CPU, IO, MEMORY, table
 from faults.agent.node_state import Node
 from faults.agent.processes.reconciler import Nodes
 

@@ -3,6 +3,14 @@
 A table that sees all nodes' packets classifies them in two steps, as for partitions: source to group, then
 (group, destination) to class. 1,000 nodes in five zones thus need a few thousand elements instead of a
 million. In a node's own namespace, (source, destination) maps directly to a class.
+
+The state's ``links`` is ``{"blocks": [[names]], "shaped": [[i, j, condition]]}``, for the direction from
+block i to block j. A condition has any of ``delay_s``, ``jitter_s``, ``loss``, ``duplicate``, ``reorder``,
+``corrupt`` and ``rate_bit_s``. Its ``at_ports``, a list of ``[ports, condition]``, adds conditions for the
+packets that a cut of these ports would match.
+
+Jitter is uniformly distributed, and ``reorder`` is the probability that a packet skips the delay. Each
+directed link has its own rate limit, which counts IP packets, and with netem also their Ethernet headers.
 """
 
 from __future__ import annotations
@@ -14,7 +22,7 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from faults.agent.address_aliases import Alias
-from faults.agent.ports import Port, read_port_references
+from faults.agent.protocol.ports import Port, read_port_references
 
 _PROBABILITIES = ("loss", "duplicate", "reorder", "corrupt")
 BACKLOG_S = 0.25

@@ -7,7 +7,7 @@ from functools import reduce
 from itertools import product
 
 from faults.agent.conditions.links.impairments import Impairment, Links, PortMatch, PortRules
-from faults.agent.ports import Ports, numbers
+from faults.agent.protocol.ports import Ports, numbers
 
 
 def resolve_ports(links: Links, ports_of: Callable[[str], Ports]) -> Links:

@@ -2,6 +2,13 @@
 
 A change first creates its traffic classes (in HTB or the delay engine), then atomically updates one nftables
 table per network namespace. Replaced classes are deleted only after their queues have had time to drain.
+
+Queued packets keep their delivery times, so reducing a delay reorders packets. Nodes that share a namespace
+or an address are refused, and so is a root qdisc or a table of another owner.
+
+A lapse is reported if the table, one of its sets or a qdisc was removed or replaced, if the delay engine
+exited or fell behind, or if a flow began before its alias was known. After an exit of the engine, packets
+pass unshaped until the next change.
 """
 
 from __future__ import annotations

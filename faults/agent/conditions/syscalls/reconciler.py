@@ -1,4 +1,13 @@
-"""Application of STATE ``syscalls`` to intercepted calls. The rules exist only in the agent's memory."""
+"""Application of the state's ``syscalls`` to intercepted calls. The rules exist only in the agent's memory.
+
+The section maps a node to its rules, each with the fields of ``faults.conditions.syscalls.SyscallRule``. A
+rule needs a node with ``intercept``, unless it counts log lines. It counts from the time at which it appears,
+and a ``pause`` lasts until it is removed.
+
+A rule's first effect emits a ``storage`` event, whose ``what`` is ``crash_point`` or ``fsync``. Its removal
+emits ``crash_point_end`` or ``fsync_end``, after an ``fsync`` event with a null ``verified`` if O_SYNC writes
+bypassed it.
+"""
 
 from __future__ import annotations
 

@@ -15,11 +15,11 @@ from typing import Any
 from faults.agent.kernel import nft
 from faults.agent.monitor.connections.socket_table import Sockets, at_ports, crossing, ports_between
 from faults.agent.monitor.connections.udp_counters import UdpCounters, decode
-from faults.agent.monitor.event_loop import SLICE_S, Task
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.monitor.probes.port_packets import PROBE_PREFIX
-from faults.agent.ports import Port, numbers
-from faults.agent.reply import Refused
+from faults.agent.protocol.ports import Port, numbers
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import SLICE_S, Task
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 _SYN, _PUSH = b"\x02", b"\x08"
 _NO_TCP_OPTIONS = b"\x50"

@@ -11,10 +11,10 @@ import os
 from collections.abc import Iterable, Mapping
 from time import monotonic
 
-from faults.agent.monitor.cgroup_pids import pids_in
+from faults.agent.kernel.cgroup_pids import pids_in
 from faults.agent.monitor.connections.nat_matching import UnmatchedEndpoint
 from faults.agent.monitor.connections.tcp_diag import End, Row, node_of, unlisted_address_id, unmap_address
-from faults.agent.monitor.node_registry import WatchedNode
+from faults.agent.worker.node_registry import WatchedNode
 
 REFRESH_EVERY_S = 1.0
 """The minimum interval between rescans for the owners of unattributed sockets."""

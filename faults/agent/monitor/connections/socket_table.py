@@ -35,11 +35,11 @@ from faults.agent.monitor.connections.tcp_diag import (
     unmap_address,
 )
 from faults.agent.monitor.connections.unix_diag import connected
-from faults.agent.monitor.event_loop import SLICE_S, Task
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
-from faults.agent.ports import Port, Ports, read_port_references
-from faults.agent.ports import numbers as numbers_of
-from faults.agent.reply import Refused
+from faults.agent.protocol.ports import Port, Ports, read_port_references
+from faults.agent.protocol.ports import numbers as numbers_of
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import SLICE_S, Task
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 R = TypeVar("R")
 Pair = tuple[int, int]

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
 from faults.agent.monitor.connections.nat_matching import UnmatchedEndpoint
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 NETLINK_SOCK_DIAG = 4
 ESTABLISHED, TIME_WAIT, LISTEN = 1, 6, 10

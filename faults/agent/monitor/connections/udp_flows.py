@@ -13,10 +13,10 @@ from faults.agent.monitor.connections.socket_table import Table
 from faults.agent.monitor.connections.tcp_diag import node_of
 from faults.agent.monitor.connections.udp_counters import UdpCounters, bound_ports, decode
 from faults.agent.monitor.connections.unidentified_udp import UnidentifiedFlows
-from faults.agent.monitor.event_loop import SLICE_S, Task
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
-from faults.agent.ports import numbers, read_port_references
-from faults.agent.reply import Refused
+from faults.agent.protocol.ports import numbers, read_port_references
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import SLICE_S, Task
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 
 class _Flow(NamedTuple):

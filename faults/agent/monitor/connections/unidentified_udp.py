@@ -16,9 +16,9 @@ from typing import Any
 from faults.agent.kernel import nft
 from faults.agent.monitor.connections.socket_owners import Owners
 from faults.agent.monitor.connections.udp_counters import UdpCounters, bound_ports, decode
-from faults.agent.monitor.event_loop import Task
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import Task
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 _SYSTEM_PORTS = frozenset({53, 67, 68, 123, 546, 547, 1900, 5353, 5355})
 """DNS, DHCP, NTP, SSDP, mDNS and LLMNR."""

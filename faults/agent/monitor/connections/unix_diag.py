@@ -10,7 +10,7 @@ import errno
 import socket
 import struct
 
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
 
 _BY_FAMILY = 20  # SOCK_DIAG_BY_FAMILY
 _REQUEST_DUMP = 0x301

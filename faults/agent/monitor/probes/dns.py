@@ -18,9 +18,9 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 PORT = 53
 _HEADER = struct.Struct(">HHHHHH")

@@ -7,6 +7,11 @@ monitor process's *own time*, which excludes its stalls, so that a stall is not 
 For a pair on two hosts, the sending host reports how long it has sent without a gap, and the receiving host
 evaluates. Node ports are probed in the same way, with crafted packets (``port_packets``).
 Behind a firewall, all heartbeats are crafted packets (``port_routes``).
+
+``beat`` and ``port_beat`` report a pair's initial reachability and each change. Between hosts, their
+``since`` is on the sender's clock, and null if no heartbeat ever arrived. The runner accepts such a cut only
+once the interval of a ``sending`` event covers it. ``blind`` reports a stall of this process in which it sent
+nothing.
 """
 
 from __future__ import annotations
@@ -20,15 +25,15 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
-from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNodes
 from faults.agent.monitor.probes import port_packets
 from faults.agent.monitor.probes.heartbeat_pair import LOST_AFTER_S, Pair
 from faults.agent.monitor.probes.port_packets import TCP, UDP, Path, PortProbe
 from faults.agent.monitor.probes.port_routes import Routes, queued_packets
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
-from faults.agent.ports import HEARTBEAT_PORT, Port, number_of
-from faults.agent.reply import Refused
+from faults.agent.protocol.ports import HEARTBEAT_PORT, Port, number_of
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.worker.node_registry import AddressUnavailable, WatchedNodes
 
 PORT = HEARTBEAT_PORT
 BLIND_S = 1.0

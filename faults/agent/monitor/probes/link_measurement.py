@@ -13,6 +13,11 @@ has the port, they go to it with a wrong checksum, so that its program does not 
 
 Local overload is not attributed to the network: a buffer overflow sets ``doubt``, delays read during a stall
 are discarded, and the send lag is reported.
+
+The request sends ``count`` packets per pair within ``over`` seconds. With ``rate``, the first ``trains``
+pairs (by default all) also get a packet train. The reply's ``pairs`` maps ``"a b"`` to its figures, with
+rates at the IP level. ``reordered`` counts the packets that arrived before one sent earlier. If
+``counts_valid`` is true, a ``doubt`` invalidates only the timing.
 """
 
 from __future__ import annotations
@@ -28,13 +33,13 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import SLICE_S, MonitorLoop, Task
-from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.flow_stats import HEAD, LEAST, Flow, packet, parse_header, quantile
 from faults.agent.monitor.probes.heartbeats import OURS, dropped
 from faults.agent.monitor.probes.port_packets import PROBE_PREFIX, UDP, Path, open_raw_socket, probe_payload
-from faults.agent.ports import Port, number_of, read_port_references
-from faults.agent.reply import Refused
+from faults.agent.protocol.ports import Port, number_of, read_port_references
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import SLICE_S, MonitorLoop, Task
+from faults.agent.worker.node_registry import WatchedNodes
 
 WAIT_S = 1.0
 MAX_PAIRS = 64

@@ -4,6 +4,8 @@ To a packet filter they look like the node's own TCP or UDP traffic. A raw socke
 a copy, and the kernel discards the original: the TCP segment belongs to no connection (nor does the resulting
 RST), and the UDP datagram has a bad checksum. So a port can be probed with or without a listener.
 A listener responds to a SYN, but the sender's kernel resets the handshake before a program can accept it.
+
+If a firewall drops such packets, only the probes of another protocol or direction can verify a cut.
 """
 
 from __future__ import annotations
@@ -14,7 +16,7 @@ import socket
 import struct
 from typing import NamedTuple
 
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 TCP, UDP = int(socket.IPPROTO_TCP), int(socket.IPPROTO_UDP)
 _NAMES = {TCP: "tcp", UDP: "udp"}

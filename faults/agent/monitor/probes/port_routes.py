@@ -2,6 +2,8 @@
 
 A routed probe is a crafted packet (``port_packets``) to each open address and port of the receiver. Over TCP
 it is a SYN, which stateful firewalls and published container ports treat as a new connection.
+
+A request's ``routes`` has rows ``[a, b, IP protocol, [[address, port]…]]``. One arrival is enough.
 """
 
 from __future__ import annotations
@@ -11,10 +13,10 @@ import socket
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNode, WatchedNodes, is_address
 from faults.agent.monitor.probes import port_packets
 from faults.agent.monitor.probes.port_packets import SYN, TCP, UDP, Path
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.node_registry import AddressUnavailable, WatchedNode, WatchedNodes, is_address
 
 
 class Route(NamedTuple):

@@ -21,14 +21,14 @@ from dataclasses import dataclass
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import SLICE_S, MonitorLoop, Task
-from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNode, WatchedNodes
 from faults.agent.monitor.probes.heartbeats import OURS, dropped
 from faults.agent.monitor.probes.mmsg import Receiver, Sender
 from faults.agent.monitor.probes.port_routes import Routes, RouteSockets
 from faults.agent.monitor.probes.reachability_matrix import compress
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.event_loop import SLICE_S, MonitorLoop, Task
+from faults.agent.worker.node_registry import AddressUnavailable, WatchedNode, WatchedNodes
 
 PORT = 19
 WAIT_S = 0.25

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import Task
-from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.port_packets import TCP, Path
 from faults.agent.monitor.probes.port_routes import Route, queued_packets
-from faults.agent.ports import HEARTBEAT_PORT, Port, number_of
+from faults.agent.protocol.ports import HEARTBEAT_PORT, Port, number_of
+from faults.agent.worker.event_loop import Task
+from faults.agent.worker.node_registry import WatchedNodes
 
 _RST = 0x04
 _ATTEMPTS, _INTERVAL_S = 40, 0.025

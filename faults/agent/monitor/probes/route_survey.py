@@ -9,12 +9,12 @@ import zlib
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes, is_address, probe_ports
 from faults.agent.monitor.probes.heartbeats import PORT
 from faults.agent.monitor.probes.port_packets import TCP, UDP
 from faults.agent.monitor.probes.port_routes import Route, RouteSockets, queued_packets
-from faults.agent.ports import numbers, read_port_references
-from faults.agent.reply import Refused
+from faults.agent.protocol.ports import numbers, read_port_references
+from faults.agent.protocol.reply import Refused
+from faults.agent.worker.node_registry import WatchedNode, WatchedNodes, is_address, probe_ports
 
 DATAGRAM = 0
 """The protocol number that stands for the ordinary UDP heartbeats and scans."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from faults.agent.reply import Refused
+from faults.agent.protocol.reply import Refused
 
 _DEFAULT_TOLERANCE = (0.0, 1)
 

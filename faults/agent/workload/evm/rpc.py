@@ -7,10 +7,10 @@ from collections.abc import Callable, Generator, Mapping
 from time import monotonic
 from typing import Any, TypeVar
 
-from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.node_registry import WatchedNodes
-from faults.agent.monitor.queries.model import QueryResult, read_request
-from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.queries.model import QueryResult, read_request
+from faults.agent.queries.router import QueryRouter
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.outcomes import ACKED, ResponseClassifier
 
 CALL_TIMEOUT_S = 10.0

@@ -26,8 +26,8 @@ from math import ceil
 from time import monotonic
 from typing import Any
 
-from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.worker.event_loop import MonitorLoop
+from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.evm.accounts import Account, Transaction
 from faults.agent.workload.evm.contract_sender import ContractSender
 from faults.agent.workload.evm.fees import MIN_GAS, Fees, Market

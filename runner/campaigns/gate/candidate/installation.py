@@ -1,4 +1,4 @@
-"""Rewrites a series so that its faults meet the candidate. Pure.
+"""Gives a scenario what every trial of a candidate gets, above all the upgrade before its faults. Pure.
 
 Every trial starts on the previous version and upgrades, so the candidate always has that version's data, and
 never has to start a chain from its genesis.
@@ -6,213 +6,147 @@ never has to start a chain from its genesis.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from copy import deepcopy
+import json
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from faults.fields import as_list
-from faults.quorum import tolerated
-from runner.campaigns.gate.candidate.adaptations import ADAPTATIONS, Adaptation
-from runner.campaigns.gate.candidate.draft import (
-    SINGLE_NODE,
-    UPGRADE,
-    Draft,
-    RawStep,
-    Unadaptable,
-    Unsupported,
-    as_text,
-    candidate_of,
-)
-from runner.campaigns.model import Series
-from runner.scenario.checks.waivers import WHOLE_RUN
-from runner.scenario.model import Scenario
+from faults.upgrade import LAST_VERSION
+from runner.campaigns.gate.candidate.step_waivers import widened_waivers
+from runner.campaigns.model import Candidate, Series, TrialRole
 from runner.scenario.observers.observe import protocols_of
-from runner.scenario.standard.voting_power import power_facts
-from runner.scenario.timeline.steps import STEP_KEYS
+from runner.scenario.portable.fitting import fit, workload_override
+from runner.scenario.portable.raw_steps import REQUEST, UPGRADE, RawStep, fault_of, kind_of
+from runner.scenario.portable.timeline import FittedStep, fit_timeline
+from runner.scenario.portable.traits import Traits, Unsupported
+from runner.scenario.problems import Loc
+from runner.scenario.standard.conditions import has_peers
 
-F_IS_ZERO = "the quorum needs every validator, so f is 0"
-F_IS_ZERO_IF_EQUAL = "f is 0 if the validators have equal power; if they do not, declare 'stake'"
-_ON_LINKS = {"partition", "isolate", "link"}
 
-
-def on_candidate(
-    series: Series, raw: Mapping[str, Any], base: Scenario, adapt: Sequence[Adaptation]
-) -> Series:
-    """Return the series with the overrides that fit its scenario ``raw`` to the network of ``base``.
-
-    Raises Unsupported or Unadaptable.
-    """
-    steps, expect = raw.get("timeline"), raw.get("expect", [])
-    if not (steps and isinstance(steps, list) and isinstance(expect, list) and all(map(_is_step, steps))):
-        raise Unadaptable("needs a valid timeline with at least one step: run 'seatrial check' on it")
-    draft = Draft(base, candidate_of(base), deepcopy(steps), [*expect])
-    _require_support(draft, series.name)
-    if draft.is_single_node:
-        draft.steps = [step for step in draft.steps if _ON_LINKS.isdisjoint(step)]
-        if _ON_LINKS.intersection(steps[0]):
-            raise Unsupported(SINGLE_NODE)
-    for step in draft.steps:
-        _require_enough_nodes(draft, step)
-    has_upgrade = UPGRADE in draft.steps[0]
-    for name in adapt:
-        ADAPTATIONS[name](draft)
-    if draft.candidate.versions:
-        _install(draft, has_upgrade=has_upgrade)
-    if not draft.network.has_quorum and draft.implied_quorum:
-        draft.sets["network.quorum"] = draft.implied_quorum
-    for number, load in enumerate(base.workload):
-        if load.send.signs and load.contracts is None:
-            draft.set_workload(number, "contracts", True)
-    _widen_waivers(draft, {step.get("name") for step in steps})
-    sets = {**draft.sets, "timeline": draft.steps, **({"expect": draft.expect} if draft.expect else {})}
-    has_previous = draft.candidate.versions and not draft.candidate.at_halt
-    on_previous = [_on_previous(step, replaces=draft.network.replaces_nodes) for step in draft.steps]
-    return replace(
-        series,
-        sets={
-            **{path: value for path, value in series.sets.items() if path.split(".")[0] not in sets},
-            **{path: as_text(value) for path, value in sets.items()},
-        },
-        is_mixed=draft.is_mixed,
-        caveats=tuple(draft.caveats),
-        previous_sets={"timeline": as_text(on_previous)} if has_previous else {},
+def candidate_of(traits: Traits) -> Candidate:
+    """Return the release that consists of each running group's last version."""
+    return Candidate(
+        versions=traits.last_versions,
+        previous=" and ".join(dict.fromkeys(group.version for group in traits.versioned if group.version)),
+        upgraded=[node for group in traits.versioned for node in group.members],
+        at_halt=bool(traits.halt),
     )
 
 
-def _is_step(step: Any) -> bool:
-    return (
-        isinstance(step, dict)
-        and isinstance(step.get("name", ""), str)
-        and isinstance(step.get(UPGRADE, {}), dict)
-    )
+def on_candidate(series: Series, content: Mapping[str, Any], traits: Traits) -> Series:
+    """Return the series with its role and timelines, for a scenario's ``content``. Raises Unsupported."""
+    _refuse_if_skipped(series.name, traits)
+    written: list[RawStep] = content["timeline"]
+    has_upgrade = UPGRADE in written[0]
+    is_mixed = has_upgrade and as_list(written[0].get("role")) == ["alternate"]
+    steps = _upgrade_first(written, is_mixed=is_mixed) if traits.versioned or has_upgrade else written
+    if not is_mixed:
+        steps = [*steps, *_repeats_at_candidate(steps[1:], traits)]
+    fitted = fit({**content, "timeline": steps}, traits)
+    timeline = [one.step for one in fitted.steps]
+    role: TrialRole = "mixed" if is_mixed else "candidate"
+    timelines: dict[TrialRole, Sequence[RawStep]] = {role: timeline}
+    if traits.versioned:
+        timelines[role] = timeline = [*_after_upgrade(fitted.steps, traits)]
+    if traits.versioned and not traits.halt:
+        timelines["previous"] = [_on_previous(step, traits) for step in timeline]
+    overrides = {**fitted.overrides, **dict(_defaults(traits))}
+    if waivers := widened_waivers(traits.raw_network.get("waive", []), timeline, written):
+        overrides["network", "waive"] = waivers
+    sets = {".".join(map(str, loc)): json.dumps(one, ensure_ascii=False) for loc, one in overrides.items()}
+    kept = {path: one for path, one in series.sets.items() if path.split(".")[0] not in (*sets, "timeline")}
+    return replace(series, sets=kept | sets, role=role, timelines=timelines, caveats=tuple(fitted.notes))
 
 
-def _require_support(draft: Draft, name: str) -> None:
-    network = draft.network
-    if reason := draft.raw_network.get("skip", {}).get(name):
+def _refuse_if_skipped(name: str, traits: Traits) -> None:
+    if reason := traits.raw_network.get("skip", {}).get(name):
         raise Unsupported(f"skipped by the network file: {reason}")
-    for protocol in protocols_of(network.observe, network.groups).values():
+    for protocol in protocols_of(traits.network.observe, traits.network.groups).values():
         if name in protocol.skip:
             raise Unsupported(protocol.skip[name])
-    if UPGRADE in draft.steps[0] and not draft.candidate.versions:
-        raise Unsupported("no running group declares 'versions'")
 
 
-def _require_enough_nodes(draft: Draft, step: RawStep) -> None:
-    voters = {node.participant or node.name: node.stake for node in draft.voters}
-    needs_all = len(set(voters.values())) == 1 and not tolerated(len(voters), draft.network.quorum)
-    for fault in (one for one in step.values() if isinstance(one, dict)):
-        sizes = fault["sides"].values() if isinstance(fault.get("sides"), dict) else [fault.get("pick")]
-        if needs_all and "f" in sizes:
-            raise Unsupported(F_IS_ZERO_IF_EQUAL if power_facts(draft.base) else F_IS_ZERO)
-        if fault.get("shape") == "thirds" and 0 < len(voters) < 3:
-            raise Unsupported("there are fewer than three validators")
+def _defaults(traits: Traits) -> Iterator[tuple[Loc, Any]]:
+    if not (traits.network.has_quorum or has_peers(traits.network)):
+        yield ("network", "quorum"), "1/2"  # a single node need not declare one
+    for number, load in enumerate(traits.base.workload):
+        if load.send.signs and load.contracts is None:
+            yield workload_override(number, "contracts", True, traits)
 
 
-def _install(draft: Draft, *, has_upgrade: bool) -> None:
+def _upgrade_first(written: Sequence[RawStep], *, is_mixed: bool) -> list[RawStep]:
     """Begin with the upgrade. It replaces the scenario's own, or else takes the first step's start time."""
-    first = draft.steps.pop(0) if has_upgrade else draft.steps[0]
-    start = {"at": first.pop("at")} if "at" in first else {}
-    roll = {"roll": first["roll"]} if has_upgrade and "roll" in first else {}
-    if draft.candidate.at_halt:
-        start = roll = {}
-    name = first.get("name", UPGRADE) if has_upgrade else UPGRADE
-    later_start = {} if roll or draft.candidate.at_halt else {"at": name}
-    upgrades = [
-        {**draft.upgrade(targets, version), **roll, "name": f"{name}-{version}" if number else name}
-        | (later_start if number else start)
-        for number, (version, targets) in enumerate(_targets(draft).items())
-    ]
-    for step in draft.steps:
+    first, *others = written
+    upgrade: RawStep = {
+        UPGRADE: {"to": LAST_VERSION},
+        "name": UPGRADE,
+        **({"role": "alternate"} if is_mixed else {}),
+    }
+    if UPGRADE in first:
+        return [upgrade | {key: first[key] for key in ("name", "at", "roll") if key in first}, *others]
+    start = {"at": first["at"]} if "at" in first else {}
+    return [upgrade | start, {key: value for key, value in first.items() if key != "at"}, *others]
+
+
+def _after_upgrade(fitted: Sequence[FittedStep], traits: Traits) -> Iterator[RawStep]:
+    """Yield the steps, none of which may begin before the upgrade has ended."""
+    upgrades = [one.step for one in fitted if one.source == 0]
+    yield from upgrades
+    for one in fitted[len(upgrades) :]:
+        step = one.step
         # A time counts from the steady state, and a condition may be met at once.
         if str(step.get("at", ""))[:1].isdigit():
-            step["at"] = f"end of {upgrades[-1]['name']} + {step['at']}"
+            step = {**step, "at": f"end of {upgrades[-1]['name']} + {step['at']}"}
         elif "when" in step and "at" not in step:
-            step["after_recovery"] = True
-    draft.steps = [*upgrades, *draft.steps, *(() if draft.is_mixed else _repeats_at_candidate(draft))]
+            step = {**step, "after_recovery": True}
+        yield step
+        if traits.halt and one.role == "expendable" and fault_of(step).get("wipe") and "name" in step:
+            yield from _replay(step["name"], fault_of(step).get("of"), traits)
 
 
-def _targets(draft: Draft) -> dict[str, list[str]]:
-    """Return the nodes or groups to upgrade to each version: all, or every other node for a mixed network."""
-    chosen = set(draft.candidate.upgraded[::2])
-    targets: dict[str, list[str]] = {}
-    for group in (group for group in draft.network.groups if group.name in draft.candidate.versions):
-        is_whole = not draft.is_mixed and (group.name != "nodes" or len(draft.network.groups) == 1)
-        nodes = [node for node in group.members if node in chosen or not draft.is_mixed]
-        if own := [group.name] if is_whole or not draft.network.surveyed else nodes:
-            targets.setdefault(draft.candidate.versions[group.name], []).extend(own)
-    return targets
+def _replay(wipe: str, node: Any, traits: Traits) -> Iterator[RawStep]:
+    """Let the previous version execute the blocks from before a planned halt, as an operator would."""
+    for group in (group for group in traits.versioned if node in group.members):
+        back = {"of": node, "to": group.version}
+        yield {"at": f"end of {wipe} - 1s", UPGRADE: back, "name": f"{wipe}-replay"}
+        (again,) = fit_timeline([{UPGRADE: {"of": node, "to": LAST_VERSION}}], traits).steps
+        yield {**again.step, "at": f"end of {wipe} + 1s", "name": f"{wipe}-upgrade"}
 
 
-def _repeats_at_candidate(draft: Draft) -> Iterator[RawStep]:
+def _repeats_at_candidate(steps: Sequence[RawStep], traits: Traits) -> Iterator[RawStep]:
     """Repeat each fault whose random targets may all be in groups that the release does not change."""
-    if len(draft.candidates) == len(draft.groups):
+    if len(traits.changed_groups) == len(traits.groups):
         return
-    targets = {"of": draft.candidate.upgraded or [*draft.candidate.versions], "pick": "any 1"}
-    for number, step in enumerate(draft.steps, 1):
-        for kind in step.keys() - STEP_KEYS - {"request"}:
-            is_picked = isinstance(fault := step[kind], dict) and "pick" in fault
-            if is_picked and ("of" not in fault or step is draft.main_step):
-                fields = {key: value for key, value in fault.items() if key not in ("by", "where", "but")}
-                name = f"{step.get('name', f'{kind}-{number}')}-candidate"
-                yield {kind: fields | targets, "name": name} | ({"for": step["for"]} if "for" in step else {})
-                yield from _follow_ups(draft.steps[number:], step.get("name", name), name)
+    targets: dict[str, Any] = {
+        "of": candidate_of(traits).upgraded or [*traits.last_versions],
+        "pick": "any 1",
+    }
+    for number, step in enumerate(steps, 1):
+        kind, fault = kind_of(step), fault_of(step)
+        if "pick" in fault and "of" not in fault and "each" not in step and kind != REQUEST:
+            fields = {key: value for key, value in fault.items() if key not in ("by", "where", "but")}
+            name = f"{step.get('name', f'{kind}-{number}')}-candidate"
+            kept: RawStep = {key: step[key] for key in ("for", "only_if") if key in step}
+            yield {kind: fields | targets, "name": name, **kept}
+            yield from _follow_ups(steps[number:], step.get("name", name), name)
 
 
 def _follow_ups(steps: Sequence[RawStep], original: str, repeat: str) -> Iterator[RawStep]:
     """Repeat the steps that take their targets from the ``original`` step."""
     for step in steps:
-        for kind in step.keys() - STEP_KEYS:
-            fault = step[kind] if isinstance(step[kind], dict) else {"of": step[kind]}
-            if fault.get("of") == original:
-                copy = {**step, kind: {**fault, "of": repeat}, "name": f"{step.get('name', kind)}-candidate"}
-                if original in (words := str(copy.pop("at", "")).split()):
-                    copy["at"] = " ".join(repeat if word == original else word for word in words)
-                yield copy
+        kind, fault = kind_of(step), fault_of(step)
+        if fault.get("of") == original:
+            copy = {**step, kind: {**fault, "of": repeat}, "name": f"{step.get('name', kind)}-candidate"}
+            if original in (words := str(copy.pop("at", "")).split()):
+                copy["at"] = " ".join(repeat if word == original else word for word in words)
+            yield copy
 
 
-def _widen_waivers(draft: Draft, written: Collection[str]) -> None:
-    """Extend the network's waivers for a step to the steps that the gate has derived from it.
-
-    Damage that shows only later cannot be dated between a fault and the step that prepares it, so a waiver
-    of such a check covers both.
-    """
-    declared = as_list(draft.raw_network.get("waive", []))
-    waivers = deepcopy(declared)
-    names = [step["name"] for step in draft.steps if "name" in step]
-    for waiver in (waiver for waiver in waivers if "steps" in waiver):
-        own = as_list(waiver["steps"])
-        added = [name for name in names if name not in own and _origin(name, written) in own]
-        if waiver["check"] in WHOLE_RUN:
-            added += (name for name in _preparations(draft.steps, {*own, *added}) if name not in own)
-        if added:
-            waiver["steps"] = [*own, *added]
-    if waivers != declared:
-        draft.sets["network.waive"] = waivers
-
-
-def _preparations(steps: Sequence[RawStep], waived: set[str]) -> Iterator[str]:
-    """Yield the steps whose fault need not trigger, and from which a waived step takes its time."""
-    covered = (step for step in steps if waived & {step.get("name"), *step.keys() - STEP_KEYS})
-    anchors = {word for step in covered for word in str(step.get("at", "")).split()}
-    for step in steps:
-        is_optional = any(isinstance(fault, dict) and fault.get("optional") for fault in step.values())
-        if is_optional and step.get("name") in anchors:
-            yield step["name"]
-
-
-def _origin(name: str, written: Collection[str]) -> str:
-    """Return the scenario's step to whose name the gate has added suffixes."""
-    while "-" in name and name not in written:
-        name = name.rpartition("-")[0]
-    return name
-
-
-def _on_previous(step: RawStep, *, replaces: bool) -> RawStep:
-    """Replace an upgrade with a graceful restart, so that only the version differs from the failed trial."""
+def _on_previous(step: RawStep, traits: Traits) -> RawStep:
+    """Replace an upgrade with a graceful restart, so that only the version differs from the candidate's."""
     if UPGRADE not in step:
         return step
     timing = {key: value for key, value in step.items() if key not in (UPGRADE, "for")}
-    targets = {key: value for key, value in step[UPGRADE].items() if key not in ("to", "upon")}
-    return {**timing, "restart": {**targets, "signal": "term", "replace": replaces}}
+    targets = {key: value for key, value in fault_of(step).items() if key not in ("to", "upon")}
+    return {**timing, "restart": {**targets, "signal": "term", "replace": traits.network.replaces_nodes}}

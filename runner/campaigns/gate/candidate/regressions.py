@@ -2,30 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from typing import Any, Literal
 
 from runner.campaigns.gate.candidate.rules import STOPS, overdue_stops
 from runner.campaigns.model import Gate, Result
-from runner.records.verdict import Verdict
 
 Comparison = Literal["new", "same", "different", "unknown"]
-_VARYING = re.compile(r"\b\w*\d\w*")
-
-
-def failures_in(verdict: Verdict) -> frozenset[tuple[str, str, str]]:
-    """Return what tells a trial's failures from other failures of the same checks."""
-    starts = [(one.started_s or 0.0, fault.name) for fault in verdict.faults for one in fault.intervals]
-
-    def last_fault(t: float | None) -> str:
-        return max((start for start in starts if t is not None and start[0] <= t), default=(0, ""))[1]
-
-    return frozenset(
-        (cause.condition, result.of or last_fault(result.failed_s), _VARYING.sub("", cause.output))
-        for result in verdict.expectations
-        for cause in result.causes
-    )
 
 
 def first_failures(gate: Gate, results: Sequence[Result]) -> dict[str, Result]:

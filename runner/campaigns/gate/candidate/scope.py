@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 import yaml
 
 from faults.fields import as_list
-from runner.campaigns.gate.candidate.draft import candidate_of
 from runner.campaigns.gate.tally import short_list
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.overrides import read_file
 from runner.scenario.files import bundled_examples
 from runner.scenario.model import Scenario
+from runner.scenario.portable.traits import Traits
 from runner.scenario.problems import Problem, nearest_or_all
 
 STANDARD = "standard"
@@ -57,7 +57,7 @@ def unknown_skips(base: Scenario, names: Collection[str]) -> Iterator[Problem]:
 def caveats(base: Scenario) -> Iterator[str]:
     """Yield the parts of this network that a candidate's gate never runs."""
     groups = base.network.groups
-    changed = candidate_of(base).versions
+    changed = Traits(base).last_versions
     if changed and (
         same := [one.name for one in groups if not (one.name in changed or one.helper or one.waits)]
     ):
@@ -66,18 +66,3 @@ def caveats(base: Scenario) -> Iterator[str]:
         yield f"the candidate is the last of 'versions', so this gate never runs {short_list(earlier)}"
     if waiting := [group.name for group in groups if group.waits]:
         yield f"this gate never starts {short_list(waiting)}, because of 'waits'"
-
-
-def spared_version(scenarios: Mapping[str, Scenario]) -> Iterator[str]:
-    """Yield a warning if a gate without ``candidate`` has scenarios that never run the new version."""
-    sparing = {
-        name: version
-        for name, scenario in scenarios.items()
-        if (version := candidate_of(scenario).name)
-        if all(step.kind != "upgrade" for step in scenario.timeline)
-    }
-    if sparing:
-        yield (
-            f"this gate spares the new version: the faults of {short_list([*sparing])} never meet version "
-            f"'{next(iter(sparing.values()))}'; run 'seatrial gate --network FILE' without a gate file"
-        )

@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from runner.campaigns.gate.candidate.draft import UPGRADE, as_text
 from runner.campaigns.model import Series
 from runner.scenario.model import Scenario
-from runner.scenario.validation import RESOLVED
+from runner.scenario.portable.raw_steps import UPGRADE
+from runner.scenario.resolved_keys import RESOLVED
 
 SEPARATOR = "+"
 
@@ -34,17 +33,13 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
         del faults[0]["at"]  # the chain has grown during the earlier faults
     if not faults or any("at" in step or "when" in step or UPGRADE in step for step in faults):
         return None
-
-    def extended(sets: Mapping[str, str]) -> dict[str, str]:
-        return {**sets, "timeline": as_text([*json.loads(sets["timeline"]), *faults])} if sets else {}
-
     limits = {"limits.lose_quorum": "true"} if other.limits.lose_quorum else {}
     return replace(
         first,
         name=f"{first.name}{SEPARATOR}{second.name}",
-        sets=extended(first.sets) | limits,
+        sets={**first.sets, **limits},
         caveats=(*first.caveats, *second.caveats),
-        previous_sets=extended(first.previous_sets),
+        timelines={role: [*steps, *faults] for role, steps in first.timelines.items()},
     )
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest, ServerReflectionResponse
 
-from faults.agent.monitor.queries.http_parser import MAX_BODY
+from faults.agent.queries.http_parser import MAX_BODY
 from runner.networks.agents.grpc_client.schema import InvalidQuery, Method, Schema
 from runner.redaction.placeholders import reveal
 

@@ -15,7 +15,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from faults.agent.monitor.queries.model import HEIGHT, INVALID_CALL, SCHEMA_PENDING, substitute_height
+from faults.agent.queries.model import HEIGHT, INVALID_CALL, SCHEMA_PENDING, substitute_height
 from runner.networks.agents.grpc_client.schema import InvalidQuery, Schema
 from runner.networks.agents.grpc_client.service import CallFailed, Files, Service, TypeMissing
 from runner.networks.agents.link import LinkError

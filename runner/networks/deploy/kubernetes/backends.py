@@ -160,7 +160,7 @@ class NamespaceBackend(Backend):
         return code, stdout, err.removesuffix(f"command terminated with exit code {code}\n")
 
     def replace(self, node: str, *, image: str | None, wipe: bool) -> Replacement:
-        """Replace the node's pod, and for a wipe its claims. Format 1 upgrades a pod in place."""
+        """Replace the node's pod, and for a wipe its claims. See ``Network.upgrades_in_place``."""
         return self._driver.replace(node, image, wipe=wipe)
 
     def cancel_replacements(self) -> None:

@@ -99,7 +99,7 @@ class DeployedPods(KubernetesDriver):
         """Start a node with an image (None: its initial one), and wait for that. Raises NetworkError.
 
         The pod's output is saved to the node's log first. ``wipe`` also deletes the pod and its data, and the
-        result then says whether all data is gone. From format 2 on, an upgrade deletes the pod too.
+        result then says whether all data is gone. An upgrade deletes the pod, unless it is in place.
         """
         self._in_order[node].submit(self._held.discard, node).result()
         is_upgrade = node not in self._not_started
@@ -113,7 +113,7 @@ class DeployedPods(KubernetesDriver):
         before = pods.read(pod)
         if wipe:
             result = self._wipe(node, pod)
-        elif is_upgrade and self.network.format > 1:
+        elif is_upgrade and not self.network.upgrades_in_place:
             self._recreate(pod)
         # Compare digests: switching to another tag of the running image would restart the node a second time.
         elif before.is_held or not self._has_started_image(node, pod):

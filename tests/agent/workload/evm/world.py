@@ -5,8 +5,8 @@ import json
 from itertools import count
 from types import SimpleNamespace
 
-from faults.agent.monitor.event_loop import MonitorTimer
-from faults.agent.monitor.queries.model import Exchange, QueryResult
+from faults.agent.queries.model import Exchange, QueryResult
+from faults.agent.worker.event_loop import MonitorTimer
 from faults.agent.workload.evm import accounts, contract_sender, execution_reader, rpc, transport
 from faults.agent.workload.outcomes import ACKED
 from tests.builders.evm_chain import Transaction

@@ -166,7 +166,7 @@ def test_verification_does_not_follow_symlinks(folder, verify, tmp_path):
 
 def test_run_whose_scenario_refers_to_an_external_file_is_not_judged_again(folder, verify, tmp_path):
     (tmp_path / "network.yaml").write_text("driver: local\nnodes: {count: 4, use: devnet}\n")
-    text = "seatrial: 1\nname: x\nnetwork: ../../../network.yaml\ntimeline: []\nexpect: []\n"
+    text = "seatrial: 2\nname: x\nnetwork: ../../../network.yaml\ntimeline: []\nexpect: []\n"
     (folder / GOOD / "scenario.yaml").write_text(text)
     manifest.write_manifest(folder)
     output = verify(folder)[1][0]

@@ -10,16 +10,15 @@ import pytest
 
 from faults.node_pool import NodeInfo
 from runner.campaigns.gate import folder
-from runner.campaigns.gate.candidate.installation import F_IS_ZERO_IF_EQUAL
-from runner.campaigns.gate.candidate.regressions import compare, failures_in
+from runner.campaigns.gate.candidate.regressions import compare
 from runner.campaigns.gate.candidate.scope import standard_gate, standard_scenarios
 from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate, scenario_of
 from runner.campaigns.model import Candidate, GateTrial
 from runner.campaigns.scheduler import early_end
+from runner.campaigns.trials.symptoms import failures_in
 from runner.networks.drivers import nodes_of
-from runner.plan import planner
 from runner.records.blind_spots import Incident
 from runner.records.cause import Cause
 from runner.records.standard_checks import NotChecked
@@ -28,17 +27,13 @@ from runner.records.verdict import FaultVerdict, Interval
 from runner.reports.digest.gate import gate_digest
 from runner.reports.gate import render_text
 from runner.scenario.checks.standard_checks import standard_checks
+from runner.scenario.portable.needs import F_IS_ZERO_IF_EQUAL
 from tests.runner.campaigns.builders import gate, results
+from tests.runner.campaigns.gate.planned_faults import NODES, OPERATIONS, occurrences
 
 pytestmark = pytest.mark.long
 
-VERSIONS = {"version": "old", "versions": {"new": {"run": ["new", "$data"]}}}
-NODES = {"count": 4, "run": ["old", "$data"], **VERSIONS}
 HALT = {"when": {"log": "NEEDED"}, "within": "2m"}
-OPERATIONS = {
-    "exit": {"http": "/exit", "ports": {"api": 80}, "stake": 0, "undo": "enter"},
-    "enter": {"http": "/enter", "ports": {"api": 80}, "stake": 1},
-}
 CANDIDATE = Candidate({"nodes": "new"}, "old", ["n1"])
 
 
@@ -53,19 +48,6 @@ def only(tmp_path, *names):
     lines = file.read_text().splitlines(keepends=True)
     file.write_text("".join(one for one in lines if "file:" not in one or any(n in one for n in names)))
     return file
-
-
-def occurrences(scenario, seed):
-    """Plan every step, as a run does when the one before it has ended."""
-    nodes = nodes_of(scenario.network)
-    facts = {node.name: {"proposes": node is nodes[0], "power": 1} for node in nodes}
-    plan = planner.make(scenario, nodes, seed)
-    for number, step in enumerate(scenario.timeline, 1):
-        if step.name in plan.open_steps:
-            plan = planner.activate(plan, step.name, 1000.0 * number, facts=facts)
-        while roll := next((one for one in plan.occurrences if one.pending), None):
-            plan = planner.activate_batch(plan, roll.name, roll.spans[-1].start_s + 10)
-    return sorted(plan.occurrences, key=lambda one: one.start_s)
 
 
 @pytest.mark.parametrize(("keys", "runs_contracts"), [({}, True), ({"contracts": False}, False)])
@@ -119,12 +101,13 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
             else:
                 met.setdefault(one.fault.kind, set()).update(running.keys() & one.chosen.targets)
         assert running.items() <= wanted.items()
-        assert 0 < len(running) < len(nodes_of(scenario.network)) if series.is_mixed else running == wanted
+        is_mixed = series.role == "mixed"
+        assert 0 < len(running) < len(nodes_of(scenario.network)) if is_mixed else running == wanted
         assert all(met.values()), series.name
         if series.name == "resync":
             wiped = [step.fault.of[0] for step in scenario.timeline if getattr(step.fault, "wipe", False)]
             assert sorted(node[:-1] for node in wiped) == sorted({node[:-1] for node in wanted})
-        previous = scenario_of(replace(series, sets={**series.sets, **series.previous_sets}))
+        previous = scenario_of(replace(series, role="previous"))
         kinds = [step.kind.replace("upgrade", "restart") for step in scenario.timeline]
         assert [step.kind for step in previous.timeline] == kinds
 
@@ -165,7 +148,9 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
     data = folder.to_json(loaded.gate, decide(loaded.gate, trials), trials, is_over=True)
     text = render_text(data, directory="runs")
     assert data["answer"] == "launch"
-    assert [one["name"] for one in data["series"] if one.get("mixed")] == ["mixed-crash+mixed-partition"]
+    assert [one["name"] for one in data["series"] if one["role"] == "mixed"] == [
+        "mixed-crash+mixed-partition"
+    ]
     assert all(name in text for name in standard_scenarios())
     assert text.count("\n") < 24
     assert folder.gate_of(json.loads(json.dumps(data))).candidate == loaded.gate.candidate
@@ -222,14 +207,14 @@ def test_deployed_nodes_are_discovered_once_and_replaced_on_the_candidate(tmp_pa
     }
     upgrade, restart = loaded.scenarios["replace-containers"].timeline
     assert (upgrade.fault.to, restart.fault.replace, len(calls)) == ("new", True, 1)
-    assert json.loads(loaded.gate.series[0].previous_sets["timeline"])[0]["restart"]["replace"]
+    assert loaded.gate.series[0].timelines["previous"][0]["restart"]["replace"]
 
 
 def test_a_planned_halt_is_the_only_way_to_the_candidate(tmp_path):
     loaded = read(tmp_path, halt=HALT | {"upon": "exit"})
     assert {"mixed-crash", "mixed-partition"} <= set(loaded.gate.left_out)
     assert {one.timeline[0].fault.upon for one in loaded.scenarios.values()} == {"exit"}
-    assert not any(series.previous_sets for series in loaded.gate.series)
+    assert not any("previous" in series.timelines for series in loaded.gate.series)
     upgrades = [step.fault for step in loaded.scenarios["resync"].timeline if step.kind == "upgrade"]
     assert [(one.to, one.upon) for one in upgrades] == [("new", "exit"), ("old", None), ("new", "exit")]
 

@@ -116,6 +116,7 @@ def test_gate_refuses_to_resume_if_its_inputs_have_changed(user, name):
 )
 def test_gate_tolerates_a_violated_trial_only_if_the_trial_satisfies_the_never_rule(user, first, code):
     user.define(2, "held: 1 of 2, never: no_conflict", "brief: true")
+    put(user.project.path / "s.yaml", "seatrial: 2", "seatrial: 1")  # the script has no standard checks
     assert user("gate", "g.yaml", trials=[first, "held"]) == code
 
 
@@ -222,7 +223,7 @@ def test_report_of_a_passed_gate_states_what_was_not_tested(user, old, new, text
 
 def test_summary_of_a_passed_gate_names_the_scenarios_that_do_not_check_a_predicate_of_the_never_rule(user):
     user.define(1, "never: no_conflict")
-    unchecked = "{file: s.yaml, name: blind, times: 1, set: {expect: [{always: up}]}}"
+    unchecked = "{file: s.yaml, name: blind, times: 1, set: {seatrial: 1, expect: [{always: up}]}}"
     put(user.project.path / "g.yaml", "times: 1}", f"times: 1}}, {unchecked}")
     assert user("gate", "g.yaml") == 0
     summary = (user.folder / "summary.md").read_text()

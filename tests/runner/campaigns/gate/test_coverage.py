@@ -12,7 +12,7 @@ from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.model import GateTrial
 from runner.campaigns.scheduler import early_end
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trials.trial_results import read_result
 from runner.cli.main import main
 from runner.judge.blind_spots import analysis
 from runner.records.blind_spots import BlindSpot, Incident

@@ -9,8 +9,8 @@ import pytest
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.folder import _tally_to_json
 from runner.campaigns.gate.tally import tally
+from runner.campaigns.gate.trial_order import MAX_INCONCLUSIVE_ATTEMPTS, remaining_trials
 from runner.campaigns.model import Baseline, Recovery
-from runner.campaigns.trial_order import MAX_INCONCLUSIVE_ATTEMPTS, remaining_trials
 from runner.reports.gate import row
 from tests.runner.campaigns.builders import gate, results
 

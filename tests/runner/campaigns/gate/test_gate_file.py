@@ -6,7 +6,7 @@ import pytest
 
 from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.model import Reset
-from runner.campaigns.network_reset import missing
+from runner.campaigns.trials.network_reset import missing
 
 SCENARIO = """seatrial: 1
 name: split

@@ -7,7 +7,7 @@ import pytest
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.rules import never
 from runner.campaigns.model import GateTrial
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trials.trial_results import read_result
 from tests.builders.simulated_engine import simulated_run
 from tests.runner.campaigns.builders import gate, results
 

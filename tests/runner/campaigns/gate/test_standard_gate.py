@@ -10,7 +10,7 @@ from runner.campaigns.gate import damage
 from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
-from runner.campaigns.trial_order import remaining_trials
+from runner.campaigns.gate.trial_order import remaining_trials
 from runner.records.blind_spots import Incident
 from runner.records.standard_checks import NotChecked
 from runner.scenario import load
@@ -30,7 +30,7 @@ def network_file(folder, nodes, **keys):
 
 
 @pytest.mark.parametrize("mark", "+-?")
-@pytest.mark.parametrize(("format", "answer"), [(1, "launch"), (2, "do not launch")])
+@pytest.mark.parametrize(("format", "answer"), [(1, "do not launch"), (2, "do not launch")])
 def test_no_allowance_excuses_damage(mark, format, answer):
     trials = [*results("s", mark, damage=CONFLICT), *results("s", "++", first=2)]
     assert decide(gate(("s", 2), held="1/2", inconclusive=1, format=format), trials).answer == answer
@@ -68,7 +68,7 @@ def test_no_repeat_replaces_a_trial_with_suspected_damage(cause, answer):
     assert decide(gate("s", inconclusive=1, format=2), first + results("s", "+", first=2)).answer == answer
 
 
-def test_a_copy_of_the_released_gate_tries_each_version_and_warns_that_it_spares_them(tmp_path):
+def test_a_copy_of_the_released_gate_tries_each_version(tmp_path):
     nodes = {"count": 3, "versions": {"b": {"run": ["b"]}, "c": {"run": ["c"]}}}
     standard = read_gate(RELEASED / "gate.yaml", network=network_file(tmp_path, nodes, observe="etcd")).gate
     names = {series.name for series in standard.series}
@@ -76,8 +76,7 @@ def test_a_copy_of_the_released_gate_tries_each_version_and_warns_that_it_spares
     assert "pause-any-node" not in names
     assert not standard.left_out
     decision = decide(standard, [one for name in names for one in results(name, "+")])
-    assert (decision.answer, decision.reasons[1:]) == ("launch", standard.caveats)
-    assert len(standard.caveats) == 1
+    assert decision.answer == "launch"
 
 
 def test_what_the_network_cannot_support_is_left_out(tmp_path):
@@ -93,7 +92,7 @@ def test_a_broken_network_file_is_an_error_and_no_reason_to_leave_anything_out(t
 
 
 @pytest.mark.parametrize("recovery", ["10s", "40s", "10m"])
-@pytest.mark.parametrize("name", ["partition-f", "crash-f", "pause", "clock-skew"])
+@pytest.mark.parametrize("name", ["partition-f", "crash-f", "pause-any-node", "clock-skew"])
 def test_a_fault_that_leaves_a_quorum_lasts_long_enough_to_show_an_outage(tmp_path, name, recovery):
     network = network_file(tmp_path, {"count": 4}, recovery=recovery)
     scenario = load(STANDARD / f"{name}.yaml", network=str(network)).scenario

@@ -10,7 +10,7 @@ import pytest
 
 from runner.campaigns.model import Series
 from runner.campaigns.scheduler import TrialProcesses
-from runner.campaigns.trial_processes import ProcessExit
+from runner.campaigns.trials.trial_processes import ProcessExit
 from runner.campaigns.watch import options, retention
 from runner.campaigns.watch.history import History, HistoryError
 from runner.campaigns.watch.pacing import Pace

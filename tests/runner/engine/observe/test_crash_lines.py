@@ -2,9 +2,9 @@
 
 import pytest
 
-from faults.agent.monitor.logs.crash_line import crash_line, last_words
-from faults.agent.monitor.logs.line_matching import Block, Interval
-from faults.agent.monitor.logs.log_excerpt import LogExcerpt
+from faults.agent.logs.crash_line import crash_line, last_words
+from faults.agent.logs.line_matching import Block, Interval
+from faults.agent.logs.log_excerpt import LogExcerpt
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, expect, names, scenario
 

@@ -6,8 +6,8 @@ import pytest
 
 from faults.model import NetworkModel
 from runner.engine.observe.fault_measurements import Measurements
-from runner.judge.claims.dns import CONTROL
-from runner.judge.claims.measurement import SETTLE_S
+from runner.measurements.dns import CONTROL
+from runner.measurements.measurement import SETTLE_S
 from runner.networks.agents.link import LinkError
 from runner.plan.changes import changes
 from runner.plan.model import PlannedChange
@@ -96,7 +96,7 @@ def test_links_are_measured_once_before_twice_during_and_once_after_a_fault():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "10s", "8s"))
     run.play(9.0)
     (base,) = run.requests("measure")
-    assert (base["pairs"], base["count"], base["eye"]) == ([["n1", "n2"]], 400, True)
+    assert (base["pairs"], base["count"], base["monitor"]) == ([["n1", "n2"]], 400, True)
     run.play(15.0)
     assert len(run.requests("measure")) == 2
     run.play(17.5)

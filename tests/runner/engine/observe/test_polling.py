@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from faults.agent.monitor.queries.model import NOT_SENT
+from faults.agent.queries.model import NOT_SENT
 from runner.engine.observe.polling import Observation
 from runner.networks.agents.link import LinkError
 from runner.networks.base import describe_nodes
@@ -43,7 +43,7 @@ class Driver:
 def observed(tmp_path):
     (tmp_path / "cookie").write_text("me:first")
     network = {"driver": "local", "nodes": {"count": 2, "run": ["x"]}, "observe": ASKS}
-    scenario = load({"seatrial": 1, "network": network}, file=str(tmp_path / "s.yaml")).scenario
+    scenario = load({"seatrial": 2, "network": network}, file=str(tmp_path / "s.yaml")).scenario
     driver = Driver(scenario.network)
     observation = Observation(scenario, ("n1", "n2"))
     observation.begin(driver, swept=False)
@@ -88,7 +88,7 @@ def test_query_parameter_is_updated_when_a_slow_query_reports_a_new_value_for_it
         {"http": "/count/$fact.epoch", "ports": {"r": 1}, "facts": {"count": "c"}},
     ]
     network = {"driver": "local", "nodes": {"count": 1, "run": ["x"]}, "observe": queries}
-    scenario = load({"seatrial": 1, "network": network}, file=str(tmp_path / "s.yaml")).scenario
+    scenario = load({"seatrial": 2, "network": network}, file=str(tmp_path / "s.yaml")).scenario
     driver, observation, clock = Driver(scenario.network), Observation(scenario, ("n1",)), count()
     observation.begin(driver, swept=False)
     assert driver.link.asked[0][1]["fetch"][2]["pending"]
@@ -104,7 +104,7 @@ def test_query_parameter_is_updated_when_a_slow_query_reports_a_new_value_for_it
     changes, entry = amended({"n1/1": True, "n1/2": f"{NOT_SENT}why"}, {"n1/1": '{"e": 3}'})
     assert changes == [{"path": "/count/3", "pending": None}]
     assert entry["answers"] is True
-    assert observation._sampler.records["n1"].queries[2].answers is None, "no evidence about the node"
+    assert observation._sampler.records["n1"].queries[2].is_responsive is None, "no evidence about the node"
     assert not any(amended({"n1/2": True}, {"n1/2": '{"c": 5}'})[0] for _ in range(19))
     assert amended({"n1/1": True}, {"n1/1": '{"e": 4}'})[0] == [{"path": "/count/4", "pending": None}]
     assert amended({"n1/1": "timeout"}, {})[0][0]["pending"]
@@ -113,7 +113,7 @@ def test_query_parameter_is_updated_when_a_slow_query_reports_a_new_value_for_it
 def observing(*queries):
     observe = [{**query, "ports": {"r": 1}} if "http" in query else query for query in queries]
     network = {"driver": "local", "nodes": {"count": 1, "run": ["x"]}, "observe": observe}
-    scenario = load({"seatrial": 1, "network": network}).scenario
+    scenario = load({"seatrial": 2, "network": network}).scenario
     driver, observation = Driver(scenario.network), Observation(scenario, ("n1",))
     observation.begin(driver, swept=False)
     return observation, driver

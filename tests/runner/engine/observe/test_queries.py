@@ -5,7 +5,7 @@ from pathlib import Path
 from runner.engine.observe.queries import build_queries, fetch_entry, sampling_interval_s
 from runner.scenario import load
 
-NETWORK = """seatrial: 1
+NETWORK = """seatrial: 2
 network:
   driver: local
   observe: {{http: /, ports: {{rpc: 8000}}, facts: {{height: h}}}}
@@ -66,7 +66,7 @@ def test_fact_expression_can_use_the_nodes_own_name():
 
 
 def test_polling_interval_can_use_protocol_time_units():
-    text = "seatrial: 1\nnetwork: {driver: local, units: {epoch: 3s}, nodes: {run: [x]}, observe: ASK}\n"
+    text = "seatrial: 2\nnetwork: {driver: local, units: {epoch: 3s}, nodes: {run: [x]}, observe: ASK}\n"
     for source in ("http: /, ports: {r: 1}, facts: {a: b}", "use: cometbft"):
         loaded = load(text.replace("ASK", f"{{{source}, every: 2 epochs}}"))
         assert not loaded.problems

@@ -3,7 +3,7 @@
 import pytest
 
 from runner.engine.observe.reorg_tracer import ReorgTracer
-from runner.judge.observed.reorgs import Reorgs
+from runner.evidence.observed.reorgs import Reorgs
 
 
 def test_second_reorg_does_not_cancel_the_ancestor_search_of_the_first():

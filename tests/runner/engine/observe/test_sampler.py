@@ -239,7 +239,7 @@ def about_heights():
     block = {"rpc": "getblock", "params": ["0x$height"], "facts": {"head": ["$height", "hash"]}}
     query = [{"http": "/", "facts": {"height": "height"}}, block]
     network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": query}
-    return Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
+    return Sampler(("n1",), build_queries(load({"seatrial": 2, "network": network}).scenario, ("n1",)))
 
 
 def block(height, digest, tip):
@@ -276,7 +276,7 @@ def test_block_hash_is_journalled_again_when_it_reverts_to_an_earlier_value():
 
 def test_log_facts_expire_when_the_process_that_logged_them_ends():
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": {"log": "h=(?P<height>[0-9]+)"}}
-    built = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
+    built = build_queries(load({"seatrial": 2, "network": network}).scenario, ("n1",))
     sampler = Sampler(("n1",), built)
 
     def sample_at(at, runs, born=None):
@@ -294,7 +294,7 @@ def test_log_facts_expire_when_the_process_that_logged_them_ends():
 def test_timed_out_query_command_leaves_responsiveness_unknown():
     query = {"command": ["redis-cli", "info"], "facts": {"role": "role"}}
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": query}
-    built = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
+    built = build_queries(load({"seatrial": 2, "network": network}).scenario, ("n1",))
     sampler = Sampler(("n1",), built)
     take(sampler, sample_of([True], n1={"role": "master"}))
     assert take(sampler, sample_of(["timeout"]))["nodes"]["n1"]["answers"] is None
@@ -308,7 +308,7 @@ def test_derived_fact_can_combine_facts_from_two_queries():
         {"facts": {"leads": "leader == id"}},
     ]
     network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": queries}
-    sampler = Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
+    sampler = Sampler(("n1",), build_queries(load({"seatrial": 2, "network": network}).scenario, ("n1",)))
     out = take(sampler, sample_of([True, True], n1={"id": "7f"}, n1_1={"leader": "7f"}))["nodes"]["n1"]
     assert out["facts"] == {"id": "7f", "leader": "7f", "leads": True}
     assert (
@@ -342,7 +342,7 @@ def test_peer_graph_is_journalled_when_reachability_changes_and_in_each_periodic
 
 def observing(*queries):
     network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": list(queries)}
-    return Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
+    return Sampler(("n1",), build_queries(load({"seatrial": 2, "network": network}).scenario, ("n1",)))
 
 
 FAST = {"http": "/", "facts": {"ok": "ok"}}

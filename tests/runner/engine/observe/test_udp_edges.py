@@ -54,5 +54,5 @@ def test_edges_are_derived_from_udp_traffic(settings, script, expected):
 )
 def test_invalid_udp_settings_are_rejected(udp, message):
     nodes = "{count: 2, run: [node], ports: {quic: 4001}}"
-    (problem,) = load(f"seatrial: 1\nnetwork: {{driver: local, nodes: {nodes}, udp: {udp}}}").problems
+    (problem,) = load(f"seatrial: 2\nnetwork: {{driver: local, nodes: {nodes}, udp: {udp}}}").problems
     assert message in str(problem)

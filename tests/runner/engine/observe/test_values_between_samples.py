@@ -8,9 +8,9 @@ from runner.engine.observe.queries import build_queries
 from runner.engine.observe.sampler import Sampler
 from runner.judge.judge import view_of
 from runner.judge.signals.expressions import evaluate
-from runner.judge.state.history import History
 from runner.scenario import load
 from runner.scenario.observers.layers import declarations
+from runner.state.history import History
 from tests.builders.journals import that
 
 SEALED = r"sealed (?P<sealed>\d+) (?P<hash>\S+)"
@@ -22,7 +22,7 @@ class Run:
 
     def __init__(self, observe, count=1):
         network = {"driver": "local", "nodes": {"count": count, "run": ["x"]}, "observe": observe}
-        scenario = load({"seatrial": 1, "network": network}).scenario
+        scenario = load({"seatrial": 2, "network": network}).scenario
         self.names = tuple(f"n{i + 1}" for i in range(count))
         self.sampler, self.history, self.t = (
             Sampler(self.names, build_queries(scenario, self.names)),
@@ -170,7 +170,7 @@ def test_agree_predicate_compares_hashes_below_the_tip_within_each_layer(differi
     groups = [
         {"group": g, "names": g, "count": 2, "run": ["x"], "observe": query | {"layer": g}} for g in "ab"
     ]
-    scenario = load({"seatrial": 1, "network": {"driver": "local", "nodes": groups}}).scenario
+    scenario = load({"seatrial": 2, "network": {"driver": "local", "nodes": groups}}).scenario
     run = Run(query)
     run.names = ("a1", "a2", "b1", "b2")
     run.sampler = Sampler(run.names, build_queries(scenario, run.names))

@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 
 from faults.fields import parse_duration
-from runner.campaigns.measurements import estimate, measure
+from runner.campaigns.sweeps.measurements import estimate, measure
+from runner.evidence.findings.finding import Answer, Finding
 from runner.judge.figures.recovery import timing
-from runner.judge.findings.finding import Answer, Finding
 from runner.judge.judge import judge
 from runner.judge.signals.sample_results import SampleResult
 from runner.judge.windows.frame import Frame

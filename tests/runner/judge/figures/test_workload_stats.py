@@ -9,6 +9,7 @@ from faults.agent.workload.outcomes import UNFUNDED
 from runner.judge.judge import judge
 from runner.records.journal import JournalError
 from runner.records.verdict import Verdict
+from runner.records.verdict_file import read_verdict
 from runner.reports.workload_summary import format_counts
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
@@ -45,7 +46,7 @@ def test_acknowledged_refused_and_unknown_requests_are_counted_with_reasons():
         137,
         150,
     )
-    assert found.whys == {"timeout": 150, "refused": 87, "status 400": 50}
+    assert found.failure_reasons == {"timeout": 150, "refused": 87, "status 400": 50}
 
 
 def test_longest_network_outage_and_node_outage_are_reported():
@@ -80,9 +81,9 @@ def test_latency_is_reported_before_during_and_after_faults():
 def test_lost_writes_are_counted_and_listed_with_key_and_node():
     found = figures(stored=lambda reader, node, number, due: reader != "n3" or number % 100 > 0)
     assert found.lost == 20
-    assert [one.key for one in found.astray][:2] == ["st3fa9c1s0000n000000000", "st3fa9c1s0001n000000000"]
-    assert found.astray[0].at == ("n3",)
-    assert found.doubled is None, "duplicates could not be detected"
+    assert [one.key for one in found.anomalies][:2] == ["st3fa9c1s0000n000000000", "st3fa9c1s0001n000000000"]
+    assert found.anomalies[0].at == ("n3",)
+    assert found.duplicated is None, "duplicates could not be detected"
 
 
 @pytest.mark.parametrize(
@@ -117,14 +118,17 @@ def test_corrupt_request_counts_are_rejected_without_exhausting_memory(event, fi
         judge(scenario(expect("always", "nothing_lost")), journal.events())
 
 
-def test_verdict_writes_both_old_and_new_workload_json_keys_and_loads_without_the_old_keys():
+def test_older_workload_keys_are_translated_when_a_verdict_is_read(tmp_path):
     load = figures(answer=answer, stored=lambda reader, node, number, due: number > 0)
-    data = Verdict("0", "run", {}, 1, "held", 0, workload={"payments": replace(load, doubled=2)}).to_json()
+    data = Verdict("0", "run", {}, 1, "held", 0, workload={"payments": replace(load, duplicated=2)}).to_json()
     expected, written = Verdict.from_json(data), data["workload"]["payments"]
     for key, older in {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}.items():
         assert written[key]
-        assert written.pop(older) == written[key]
+        assert older not in written
+        written[older] = written.pop(key)
     assert Verdict.from_json(data) == expected
+    (tmp_path / "verdict.json").write_text(json.dumps(data))
+    assert read_verdict(tmp_path) == expected.to_json()
 
 
 @pytest.mark.parametrize(

@@ -8,6 +8,7 @@ from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
 from runner.predicates.service.workload_coverage import CHECK_CHAIN, CHECK_SEND
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS
 from tests.builders.journals import Journal, World, chain, names
 from tests.builders.workload_events import Load
 
@@ -57,6 +58,6 @@ def test_a_failed_steady_state_names_a_standstill(preset, top, height):
 @pytest.mark.parametrize(("top", "remedy"), [(0, CHECK_CHAIN), (13, CHECK_SEND), (inf, CHECK_SEND)])
 def test_only_a_standstill_before_the_faults_explains_an_unserved_workload(that, top, remedy):
     expect = [{"after": "crash", "within": "10s", "that": that}]
-    scenario, journal = unserved("evm", top, 30.0, 10.0, seatrial=1, expect=expect)
+    scenario, journal = unserved("evm", top, 30.0, 10.0, expect=expect, **OWN_CHECKS)
     (result,) = judge(scenario, journal.kill(12.0, 14.0, ["n1"]).events()).expectations
     assert remedy in result.remedy

@@ -5,9 +5,9 @@ from itertools import groupby
 
 import pytest
 
+from runner.evidence.findings.finding import Answer
 from runner.judge.judge import judge
 from runner.judge.signals.node_results import NodeResults
-from runner.predicates.predicate import Answer
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
 N = names(4)

@@ -9,10 +9,10 @@ from statistics import fmean, pstdev
 import pytest
 import yaml
 
+from runner.evidence.observed.block_interval import IntervalEstimator
 from runner.judge.excuses import host_stalls
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.observed.block_interval import IntervalEstimator
 from runner.scenario import load
 from runner.scenario.standard.deadline import deadline_of
 from tests.builders import journals

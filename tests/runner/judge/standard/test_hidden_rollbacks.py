@@ -127,11 +127,12 @@ def test_conditions_in_expect_find_the_same_losses(seed, behaviour, hashes, outc
     assert found["never_back"] == found["no_conflict"] == outcome
 
 
-def test_the_note_needs_no_height(seed):
+@pytest.mark.parametrize("step", ["blackout", "kill"])
+def test_the_note_needs_neither_a_height_nor_a_restart_of_all_nodes(seed, step):
     def facts(t, node):
         return {"height": ..., "finalized": [int(2 * t) + seed, f"{int(2 * t)}"]}
 
-    assert ("older final blocks", "") in omitted(verdict_of(facts, step="blackout"))
+    assert ("older final blocks", "") in omitted(verdict_of(facts, step=step))
 
 
 def test_nodes_without_a_final_block_do_not_agree_on_one(seed):

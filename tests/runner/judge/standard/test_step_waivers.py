@@ -5,7 +5,7 @@ from math import inf
 import pytest
 
 from runner.engine.interim_read_back import preceded_steps
-from runner.judge.decision.waived_steps import WaivedSteps
+from runner.evidence.decision.waived_steps import WaivedSteps
 from runner.judge.judge import judge
 from runner.predicates.standard.step_waivers import _unwaived_anomalies
 from runner.scenario import load

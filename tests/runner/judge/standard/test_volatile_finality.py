@@ -1,10 +1,13 @@
 """A killed Ethereum client may start from an older final block. No other rollback is excused."""
 
+from dataclasses import replace
+
 import pytest
 
-from runner.campaigns.gate.damage import damage_in
+from runner.campaigns.trials.symptoms import damage_in
 from runner.judge.judge import judge
 from runner.scenario import load
+from runner.scenario.format_1 import PASSIVE_CHECKS
 from tests.builders import ethereum
 from tests.builders.journals import Journal, World, names
 from tests.ci.marks import full
@@ -120,5 +123,5 @@ def test_only_its_own_execution_client_may_follow_a_replaying_beacon_node(
         final_at=final_at,
     )
     devnet.judged({"always": "no_crash"})
-    verdict = judge(devnet.scenario, devnet.events)
+    verdict = judge(replace(devnet.scenario, passive=PASSIVE_CHECKS), devnet.events)
     assert [one.nodes for one in verdict.incidents if one.kind == "rollback"] == [(follower,)] * is_damage

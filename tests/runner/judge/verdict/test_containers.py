@@ -7,7 +7,7 @@ import pytest
 
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.model import GateTrial
-from runner.campaigns.trial_results import read_result
+from runner.campaigns.trials.trial_results import read_result
 from runner.engine.run import RunOptions, run_scenario
 from runner.judge.judge import judge
 from runner.networks.base import NetworkError
@@ -130,7 +130,7 @@ def test_failed_deployment_records_its_container_failures_in_the_verdict_and_the
     monkeypatch.setattr(CommandBackend, "sync_ledger", sync_ledger)
     deploy = {"up": ["true"], "down": ["true"], "may_fail": "genesis"}
     network = {"driver": "attach", "deploy": deploy, "nodes": {"count": 1, "find": {"netns": "$deployment"}}}
-    loaded = load({"seatrial": 1, "network": network}, file=str(tmp_path / "test.yaml"), allow_exec=True)
+    loaded = load({"seatrial": 2, "network": network}, file=str(tmp_path / "test.yaml"), allow_exec=True)
     outcome = run_scenario(loaded.scenario, out=tmp_path, options=RunOptions(allow_exec=True))
     found = [(one.cause, one.code, one.excuse) for one in outcome.verdict.containers]
     assert found == [("failed", 7, "allowed"), ("unwatched", None, "")]

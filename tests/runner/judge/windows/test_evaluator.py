@@ -8,8 +8,8 @@ from itertools import accumulate
 import pytest
 
 from faults.fields import Duration
-from runner.judge.findings.finding import Answer, Finding
-from runner.judge.findings.spans import Spans
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.spans import Spans
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.signals.signal import Signal

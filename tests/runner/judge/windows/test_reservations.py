@@ -5,12 +5,11 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge.findings.finding import Answer, Finding
-from runner.judge.findings.spans import Spans
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.spans import Spans
 from runner.judge.signals.signal import Signal
 from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.frame import Frame
-from runner.judge.windows.reservations import RESERVATIONS
 
 ROOT = Path(__file__).parents[4]
 
@@ -20,12 +19,6 @@ def test_the_evaluator_passes_no_window_without_a_passing_sample(samples):
     frame = Frame("", 10, 10, 11, 0, 10, ((10, 11),))
     evaluation = Evaluation(Signal(0.5).extend(samples), frame, Spans(frame.spans))
     assert evaluation.throughout()[0] is evaluation.recovers() is Answer.UNKNOWN
-
-
-def test_the_manual_lists_exactly_the_reservations():
-    section = (ROOT / "docs/contributing/judging.md").read_text().split("### Reservations")[1].split("\n#")[0]
-    listed = set(re.findall(r"(?m)^\| `(\w+)`", section))
-    assert listed == {one.__name__.lstrip("_") for group in RESERVATIONS for one in group}
 
 
 def test_only_one_module_builds_the_result_of_a_window():

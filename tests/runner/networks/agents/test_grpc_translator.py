@@ -8,7 +8,7 @@ import pytest
 from google.protobuf import any_pb2, descriptor_pb2, text_format
 from grpc_reflection.v1alpha import reflection_pb2
 
-from faults.agent.monitor.queries.model import INVALID_CALL, SCHEMA_PENDING
+from faults.agent.queries.model import INVALID_CALL, SCHEMA_PENDING
 from runner.networks.agents.grpc_client import translator
 from tests.runner.networks.agents.test_grpc_schema import ANY, KEYS, PACKED, SERVICE
 

@@ -25,7 +25,7 @@ def backend(tmp_path, monkeypatch):
         monkeypatch.setenv("TOKEN", SECRET)
         deploy = {"compose": "compose.yaml"}
         network = {"driver": "docker", "deploy": deploy, "nodes": {"find": {"service": "validator"}}}
-        scenario = load({"seatrial": 1, "network": network}, file=str(tmp_path / "test.yaml")).scenario
+        scenario = load({"seatrial": 2, "network": network}, file=str(tmp_path / "test.yaml")).scenario
         return backend_of(scenario.network, name="trial", folder=str(tmp_path))
 
     return build

@@ -24,7 +24,7 @@ def read(tmp_path, monkeypatch):
     def loaded(**changes):
         nodes = {"count": 2, "find": {"netns": "$deployment-$name"}}
         network = {"driver": "attach", "deploy": COMMANDS, "nodes": nodes, **changes}
-        document = {"seatrial": 1, "parameters": {"tag": "v1"}, "network": network}
+        document = {"seatrial": 2, "parameters": {"tag": "v1"}, "network": network}
         return load(document, file=str(tmp_path / "test.yaml"))
 
     return loaded

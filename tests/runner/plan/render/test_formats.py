@@ -136,7 +136,7 @@ def test_plan_text_says_that_a_command_query_runs_at_each_poll():
         "nodes": {"count": 3, "run": ["node"]},
         "observe": [{"command": ["status"], "facts": {"height": "height"}}],
     }
-    scenario = load({"seatrial": 1, "network": network}).scenario
+    scenario = load({"seatrial": 2, "network": network}).scenario
     nodes = [NodeInfo(f"n{number}", "nodes", number) for number in (1, 2, 3)]
     shown = text(make(scenario, nodes, seed=1))
     assert "query status: status, at each poll of a node" in shown

@@ -7,7 +7,7 @@ from runner.plan.planner import make
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
 from runner.scenario import load
 
-TEXT = """seatrial: 1
+TEXT = """seatrial: 2
 network:
   driver: local
   nodes: {{count: 2, run: [node]}}

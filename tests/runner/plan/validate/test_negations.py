@@ -7,7 +7,7 @@ from runner.plan.planner import make
 from runner.plan.validate.negations import negation_warnings
 from runner.scenario import load
 
-TEXT = """seatrial: 1
+TEXT = """seatrial: 2
 network: {{driver: local, nodes: {{count: 4, use: devnet}}}}
 timeline: [{{at: 1s, for: 5s, isolate: n1, name: alone}}]
 expect: [{{during: alone, that: {that}}}]

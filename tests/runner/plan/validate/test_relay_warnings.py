@@ -6,7 +6,7 @@ from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.scenario import load
 
-TEXT = """seatrial: 1
+TEXT = """seatrial: 2
 network:
   driver: local
   units: {epoch: 10s}

@@ -31,7 +31,7 @@ def discover(network, *, folder):
     ],
 )
 def test_fault_is_rejected_only_if_it_stops_a_node_that_cannot_be_restarted(network, fault, is_refused):
-    loaded = load(f"seatrial: 1\nnetwork: {network}\ntimeline: [{{at: 1s, {fault}}}]", survey=discover)
+    loaded = load(f"seatrial: 2\nnetwork: {network}\ntimeline: [{{at: 1s, {fault}}}]", survey=discover)
     assert loaded.problems == []
     with pytest.raises(PlanError, match="n1") if is_refused else nullcontext():
         make(loaded.scenario, nodes_of(loaded.scenario.network), seed=1)

@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
+from runner.evidence.findings.finding import Answer
 from runner.judge.judge import judge, view_of
 from runner.judge.signals.expressions import evaluate
-from runner.judge.state.history import History
-from runner.predicates.predicate import Answer
+from runner.state.history import History
 from tests.builders.journals import Journal, World, expect, scenario, that
 from tests.builders.polled_chains import PolledChains, main_chain
 

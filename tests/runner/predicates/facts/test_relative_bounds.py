@@ -46,7 +46,7 @@ def step(before, after):
 def loaded(condition, phase="always", network=NETWORK, **more):
     expectation = {"always": condition} if phase == "always" else {phase: "faults", "that": condition}
     timeline = [{"at": "3s", "for": "2s", "isolate": "n1", "name": "split"}]
-    document = {"seatrial": 1, "network": network, "timeline": timeline, "expect": [expectation], **more}
+    document = {"seatrial": 2, "network": network, "timeline": timeline, "expect": [expectation], **more}
     return load(document)
 
 

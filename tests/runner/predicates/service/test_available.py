@@ -4,14 +4,14 @@ from types import SimpleNamespace
 
 import pytest
 
-from runner.judge.findings.finding import Answer
+from runner.evidence.findings.finding import Answer
 from runner.judge.judge import judge
-from runner.judge.state.desired_state import AppliedState, ModelTimeline
-from runner.judge.state.healthy_quorum import HealthyQuorums
-from runner.judge.state.node_timeline import NodeTimeline
 from runner.predicates.standard.availability import AvailableInFaults
 from runner.scenario import load
 from runner.scenario.model import Expectation, Named
+from runner.state.desired_state import AppliedState, ModelTimeline
+from runner.state.healthy_quorum import HealthyQuorums
+from runner.state.node_timeline import NodeTimeline
 from tests.builders.journals import Journal, World, expect, found, names, scenario
 from tests.builders.workload_events import Load
 from tests.runner.predicates.service.test_linearizable import editing, recorded

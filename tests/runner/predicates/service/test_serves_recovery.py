@@ -2,8 +2,8 @@
 
 import pytest
 
-from runner.judge.findings.finding import Answer, Finding
-from runner.judge.findings.logic import conjunction
+from runner.evidence.findings.finding import Answer, Finding
+from runner.evidence.findings.logic import conjunction
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load

@@ -47,8 +47,8 @@ def test_unacknowledged_write_that_is_stored_twice_is_a_violation(outcome):
     twice, _, stats = judged(events)
     assert (twice.verdict, [cause.key for cause in twice.causes]) == ("violated", [KEY])
     assert "acknowledged by" not in twice.reason
-    assert (stats.doubled, stats.lost) == (1, 0)
-    assert stats.astray == (Anomaly(KEY, "", pytest.approx(DUE - ZERO), ("n3",)),)
+    assert (stats.duplicated, stats.lost) == (1, 0)
+    assert stats.anomalies == (Anomaly(KEY, "", pytest.approx(DUE - ZERO), ("n3",)),)
 
 
 @pytest.mark.parametrize(("duplicated", "expected"), [(WRITE, "violated"), ({}, "held")])
@@ -59,14 +59,14 @@ def test_block_scan_covers_unacknowledged_writes(duplicated, expected):
         fields = {"of": everything, "twice": duplicated, "unconfirmed": {"0": "431"}}
         journal.add("found", 41.2, load="payments", node=node, audit=True, height=41, **fields)
     twice, _, stats = judged(journal.events())
-    assert (twice.verdict, list(twice.caveats), stats.doubled) == (expected, [], len(duplicated))
+    assert (twice.verdict, list(twice.caveats), stats.duplicated) == (expected, [], len(duplicated))
 
 
 @pytest.mark.parametrize("result", ["of", "missing"])
 def test_unacknowledged_write_may_be_stored_once_or_not_at_all(result):
     twice, lost, stats = judged(looked_up(counted(), **{result: WRITE}).events())
     assert (twice.verdict, list(twice.caveats), lost.verdict) == ("held", [], "held")
-    assert (stats.doubled, stats.lost) == (0, 0)
+    assert (stats.duplicated, stats.lost) == (0, 0)
 
 
 def test_failed_lookup_of_an_unacknowledged_write_makes_only_nothing_twice_unknown():
@@ -75,7 +75,7 @@ def test_failed_lookup_of_an_unacknowledged_write_makes_only_nothing_twice_unkno
     twice, lost, stats = judged(journal.events())
     assert (twice.verdict, list(twice.caveats), lost.verdict) == ("unknown", [], "held")
     assert KEY in twice.reason
-    assert (stats.doubled, stats.lost) == (None, 0)
+    assert (stats.duplicated, stats.lost) == (None, 0)
 
 
 def test_failed_lookup_at_a_stopped_node_is_no_gap():
@@ -85,7 +85,7 @@ def test_failed_lookup_at_a_stopped_node_is_no_gap():
 
 def test_journal_without_lookups_of_unacknowledged_writes_holds_with_a_caveat():
     twice, lost, stats = judged(counted().events())
-    assert (twice.verdict, len(twice.caveats), list(lost.caveats), stats.doubled) == ("held", 1, [], 0)
+    assert (twice.verdict, len(twice.caveats), list(lost.caveats), stats.duplicated) == ("held", 1, [], 0)
 
 
 def test_found_write_does_not_hide_that_nothing_was_acknowledged():

@@ -10,9 +10,9 @@ import pytest
 from runner.campaigns.gate import folder as gates
 from runner.campaigns.gate.damage import no_damage
 from runner.campaigns.gate.decision import decide
-from runner.judge.findings import advice
+from runner.evidence.finality.blocks.hashes import short
+from runner.evidence.findings import advice
 from runner.judge.judge import index_of, judge
-from runner.judge.observed.hashes import short
 from runner.judge.verdict.node_versions import versions_at
 from runner.judge.verdict.remedies import fitted
 from runner.records.blind_spots import Incident
@@ -26,10 +26,11 @@ from runner.reports.html.campaign import render_gate_report
 from runner.reports.junit import gate_junit
 from runner.reports.text_table import table_lines
 from runner.scenario import load
+from tests.builders.formats import OWN_CHECKS_YAML
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.runner.campaigns.builders import gate, results
 
-NETWORK = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
+NETWORK = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
 SIDES = [["n1", "n2"], ["n3", "n4"]]
 TIMEOUT = "the observer command timed out"
 
@@ -46,7 +47,7 @@ def test_a_failed_recovery_names_its_line_and_only_the_nodes_that_still_fail_wit
     text = NETWORK + "timeline: [{at: 5s, for: 4s, partition: halves, name: split}]\n"
     text += "expect: [{after: split, within: 4s, hold: 6s, that: synced}]\n"
     events = Journal(World(names(4), facts), 30).split(10, 14, SIDES).events()
-    verdict = judge(load(text, file="some/split.yaml").scenario, events)
+    verdict = judge(load(text + OWN_CHECKS_YAML, file="some/split.yaml").scenario, events)
     (result,) = verdict.expectations
     assert (result.source, result.causes[0].nodes) == ("split.yaml:4", ("n4",))
     assert result.nodes["n3"].verdict == "violated"
@@ -81,8 +82,8 @@ def test_an_inconclusive_run_names_the_failed_query_of_the_fact_that_it_lacks(fa
     ],
 )
 def test_no_remedy_proposes_what_the_scenario_has(remedy, addition):
-    text = NETWORK + "timeline: [{at: 1s, for: 1s, kill: n1}]\nexpect: [{always: up%s}]"
-    lacking, having = (load(text % part).scenario for part in ("", addition))
+    text = NETWORK + "timeline: [{at: 1s, for: 1s, kill: n1}]\nexpect: [{always: up%s}]\n"
+    lacking, having = (load(text % part + OWN_CHECKS_YAML).scenario for part in ("", addition))
     assert fitted(remedy, lacking.expect[0], lacking) == remedy
     assert remedy not in fitted(remedy, having.expect[0], having)
 
@@ -148,7 +149,7 @@ def test_a_recovery_that_fails_only_in_combination_does_not_blame_what_recovered
     text += "timeline: [{at: 5s, for: 4s, partition: halves, name: split}]\n"
     text += "expect: [{after: split, within: 5.5s, hold: 3s, that: [early, a, b]}]\n"
     events = Journal(World(names(4), facts), 30).split(10, 14, SIDES).events()
-    (result,) = judge(load(text).scenario, events).expectations
+    (result,) = judge(load(text + OWN_CHECKS_YAML).scenario, events).expectations
     assert [cause.fact for cause in result.causes] == ["b"]
 
 
@@ -157,9 +158,8 @@ def test_each_node_has_the_version_of_its_own_failure():
         is_new = t >= {"n1": 8, "n2": 14}.get(node, 99)
         return {**chain(t), "height": 4 if is_new else 5, "version": "v2" if is_new else "v1"}
 
-    checks = load(
-        NETWORK + "timeline: [{at: 1s, restart: n4}]\nexpect: [{always: {never_back: height}}]"
-    ).scenario
+    text = NETWORK + "timeline: [{at: 1s, restart: n4}]\nexpect: [{always: {never_back: height}}]\n"
+    checks = load(text + OWN_CHECKS_YAML).scenario
     (result,) = judge(checks, Journal(World(names(4), facts), 20).events()).expectations
     assert result.node_versions == {"n1": "v2", "n2": "v2"}
 

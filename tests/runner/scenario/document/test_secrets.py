@@ -16,7 +16,7 @@ SECRET = "q7Xz2wLm9Pk4Rt"
 
 def document(nodes=None, **more):
     group = {"count": 1, "run": ["node"], **(nodes or {})}
-    return {"seatrial": 1, "network": {"driver": "local", "nodes": group}, **more}
+    return {"seatrial": 2, "network": {"driver": "local", "nodes": group}, **more}
 
 
 def loaded(data, **options):

@@ -47,8 +47,8 @@ def test_invalid_yaml_is_reported_with_its_position(text, expected):
 
 
 def test_non_utf8_input_is_reported_with_its_position():
-    assert problem_texts(b"seatrial: 1\nname: \xff\n") == ["x.yaml:2:7: not UTF-8 text: save it as UTF-8"]
-    assert problem_texts("seatrial: 1\n".encode("utf-16")) == ["x.yaml:1:1: not UTF-8 text: save it as UTF-8"]
+    assert problem_texts(b"seatrial: 2\nname: \xff\n") == ["x.yaml:2:7: not UTF-8 text: save it as UTF-8"]
+    assert problem_texts("seatrial: 2\n".encode("utf-16")) == ["x.yaml:1:1: not UTF-8 text: save it as UTF-8"]
 
 
 def test_utf8_byte_order_mark_is_ignored():

@@ -4,7 +4,7 @@ import pytest
 
 from runner.scenario import load
 
-HEAD = "seatrial: 1\nname: found\nnetwork:\n  driver: attach\n"
+HEAD = "seatrial: 2\nname: found\nnetwork:\n  driver: attach\n"
 
 
 def loaded(nodes, more=""):

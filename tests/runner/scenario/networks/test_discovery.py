@@ -12,7 +12,7 @@ from runner.plan.planner import PlanError, make
 from runner.scenario import load
 
 TEXT = """\
-seatrial: 1
+seatrial: 2
 name: zones
 network:
   driver: kubernetes

@@ -10,7 +10,7 @@ from runner.networks.drivers import DRIVERS, DriverEntry
 from runner.scenario import load
 
 TEXT = """\
-seatrial: 1
+seatrial: 2
 network:
   driver: ships
   port: Kiel
@@ -37,7 +37,7 @@ class Ships(DiscoveredGroup):
 class Port(DriverKeys):
     """``driver: ships`` finds ships: ``port`` is where."""
 
-    needed: ClassVar = {"port": "where the ships are, such as port: Kiel"}
+    required_keys: ClassVar = {"port": "where the ships are, such as port: Kiel"}
     groups = Ships
     port: Text | None = None
 

@@ -19,7 +19,7 @@ KITE = {("n1", "n2"), ("n1", "n3"), ("n2", "n3"), ("n3", "n4")}
 def load_file(content, folder, count=4):
     (file := folder / "graph").write_bytes(content if isinstance(content, bytes) else content.encode())
     network = {"driver": "local", "nodes": {"count": count, "run": ["node"]}, "topology": {"file": str(file)}}
-    return load({"seatrial": 1, "name": "graph", "network": network}, file="graph")
+    return load({"seatrial": 2, "name": "graph", "network": network}, file="graph")
 
 
 def plan_of(result):
@@ -54,7 +54,7 @@ WRITERS = {
     "table with an index": table,
     "German spreadsheet": lambda graph: table(graph, sep=";", decimal=",", lineterminator="\r\n"),
     "quoted table": lambda graph: table(graph, quoting=1).encode("utf-8-sig"),
-    "Unicode text": lambda graph: table(graph, sep="\t").encode("utf-16"),
+    "tab-separated table": lambda graph: table(graph, sep="\t"),
     "unnamed columns": lambda graph: pd.DataFrame(list(graph.edges)).to_csv(),
     "GraphML": lambda graph: written(nx.write_graphml, graph),
     "GraphML with names": lambda graph: written(nx.write_graphml, with_labels(graph, "name")),

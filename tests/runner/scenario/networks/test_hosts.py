@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from runner.networks.inventory import ansible_source
+from runner.networks.inventory import ansible
 from runner.scenario import load
 
 REST = """
@@ -17,7 +17,7 @@ expect: [{after: faults, within: 9s, that: connected}]
 
 
 def network(nodes, inventory="[east, {name: west, address: 192.0.2.7, groups: [eu]}]"):
-    return f"seatrial: 1\nnetwork: {{driver: ssh, inventory: {inventory}, nodes: {nodes}}}\n{REST}"
+    return f"seatrial: 2\nnetwork: {{driver: ssh, inventory: {inventory}, nodes: {nodes}}}\n{REST}"
 
 
 def hosts(text, folder):
@@ -177,7 +177,7 @@ def test_resolved_scenario_reloads_after_its_ssh_config_is_deleted(tmp_path):
     find = "find: {pidfile: /run/$name.pid}, ports: {p2p: 7000}"
     network = f"{{driver: ssh, ssh_config: config, inventory: [a], nodes: {{count: 2, {find}}}}}"
     scenario.write_text(
-        f"seatrial: 1\nnetwork: {network}\ntimeline:\n- {{at: 1s, for: 1s, partition: halves}}\n"
+        f"seatrial: 2\nnetwork: {network}\ntimeline:\n- {{at: 1s, for: 1s, partition: halves}}\n"
     )
     first = load(scenario)
     assert first.scenario, first.problems
@@ -190,6 +190,6 @@ def test_resolved_scenario_reloads_after_its_ssh_config_is_deleted(tmp_path):
 def test_trying_corrections_does_not_repeat_the_inventory_lookup(tmp_path, monkeypatch, exists):
     if exists:
         (tmp_path / "hosts.ini").write_text("east\n")
-    monkeypatch.setattr(ansible_source, "load", lookup := Mock(wraps=ansible_source.load))
+    monkeypatch.setattr(ansible, "load", lookup := Mock(wraps=ansible.load))
     assert problems(network("{count: 1, run: [node], hots: east}", "hosts.ini"), tmp_path)
     assert lookup.call_count == 1

@@ -12,7 +12,7 @@ from runner.networks.command_variables import NodeLists, UnknownVariable, node_v
 from runner.scenario import load
 from tests.builders.participants import planned, text
 
-DISCOVERED = """seatrial: 1
+DISCOVERED = """seatrial: 2
 network:
   driver: docker
   participants: {of: [el, cl], label: number}
@@ -50,7 +50,7 @@ def test_discovered_nodes_are_grouped_into_participants_by_label():
 )
 def test_nodes_are_grouped_into_participants_by_position_without_a_label(settings, group):
     nodes = ", ".join(f"{{group: {name}, {group.replace('%s', name)}}}" for name in ("el", "cl"))
-    loaded = load(f"seatrial: 1\nnetwork: {{{settings}, participants: [el, cl], nodes: [{nodes}]}}")
+    loaded = load(f"seatrial: 2\nnetwork: {{{settings}, participants: [el, cl], nodes: [{nodes}]}}")
     assert loaded.problems == []
     assert [node.partners["cl"] for node in describe_nodes(loaded.scenario.network)] == ["cl1", "cl2"] * 2
 

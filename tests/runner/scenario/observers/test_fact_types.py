@@ -30,7 +30,7 @@ PLACES = {
 def problems(bound, place="expect"):
     nodes = {"count": 4, "run": ["x"], "ports": {"api": 80}}
     network = {"driver": "local", "nodes": nodes, "observe": OBSERVE, "units": {"slot": "12s"}}
-    return load({"seatrial": 1, "network": network, "timeline": [KILL], **PLACES[place](bound)}).problems
+    return load({"seatrial": 2, "network": network, "timeline": [KILL], **PLACES[place](bound)}).problems
 
 
 @pytest.mark.parametrize(

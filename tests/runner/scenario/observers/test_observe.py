@@ -10,7 +10,7 @@ from runner.scenario import load
 from runner.scenario.observers import observe
 from runner.scenario.reference.explain import explain, text
 
-NETWORK = "seatrial: 1\nnetwork:\n  driver: local\n  nodes: {count: 2, run: [x]}\n  observe: "
+NETWORK = "seatrial: 2\nnetwork:\n  driver: local\n  nodes: {count: 2, run: [x]}\n  observe: "
 PRESET = """about: A network that nobody has heard of.
 source: https://example.org/api
 tried: documented
@@ -138,14 +138,14 @@ def test_invalid_observe_section_gives_exactly_one_error(observe, why):
 
 def test_expectations_can_use_facts_from_a_group_observer():
     group = "{run: [x], ports: {r: 1}, observe: {http: /, facts: {leader: l}}}"
-    text = f"seatrial: 1\nnetwork: {{driver: local, nodes: {group}}}\nexpect: [{{always: {{agree: FACT}}}}]\n"
+    text = f"seatrial: 2\nnetwork: {{driver: local, nodes: {group}}}\nexpect: [{{always: {{agree: FACT}}}}]\n"
     assert not load(text.replace("FACT", "leader")).problems
     assert "no observer provides the fact 'leder'" in load(text.replace("FACT", "leder")).problems[0].message
 
 
 def test_observer_command_is_listed_as_an_external_program():
     (program,) = load(NETWORK + "{command: [redis-cli, info], facts: {role: role}}\n").scenario.programs
-    assert (program.kind, program.name, program.runs) == ("question", "redis-cli", "redis-cli info")
+    assert (program.kind, program.name, program.runs) == ("query", "redis-cli", "redis-cli info")
     assert program.at.line == 5
 
 
@@ -160,7 +160,7 @@ DOCS = Path(__file__).resolve().parents[4] / "docs"
 
 def documented_fragments():
     """Yield the partial scenarios of the pages on observing and checking nodes."""
-    for page in ("observing", "layers", "peer-graph", "propagation"):
+    for page in ("observing", "participants", "peer-graph", "roles"):
         blocks = re.findall(r"```yaml\n(.+?)```", (DOCS / f"{page}.md").read_text(), re.S)
         for number, block in enumerate(blocks):
             if not block.startswith("network"):
@@ -169,7 +169,7 @@ def documented_fragments():
 
 @pytest.mark.parametrize("fragment", [*documented_fragments()])
 def test_documented_examples_load_without_errors(fragment):
-    head = "seatrial: 1\ntimeline: [{at: 1s, for: 1s, kill: n1}]\n"
+    head = "seatrial: 2\ntimeline: [{at: 1s, for: 1s, kill: n1}]\n"
     network = "network:\n  driver: local\n  nodes: {count: 3, run: [x]}\n"
     example = head + network + textwrap.indent(fragment, "" if fragment.startswith("expect") else "  ")
     assert load(fragment if fragment.startswith("seatrial:") else example).problems == []
@@ -180,7 +180,7 @@ def test_documented_examples_load_without_errors(fragment):
 )
 def test_two_presets_that_observe_different_chains_on_the_same_node_are_rejected(observe, valid):
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": observe}
-    assert (load({"seatrial": 1, "network": network}).scenario is not None) is valid
+    assert (load({"seatrial": 2, "network": network}).scenario is not None) is valid
 
 
 def test_a_stored_run_with_two_chain_presets_still_opens():

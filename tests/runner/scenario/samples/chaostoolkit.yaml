@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 about: Activities and probes of Chaos Toolkit. Their syntax is kept as it is, dollars and all.
 parameters: {lasting: 5s, worker: worker-3, region: eu}
 network: {driver: local, nodes: {count: 5, use: devnet}}

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 about: Every way in which a clock can be wrong.
 network: {driver: local, nodes: {count: 6, use: devnet}}
 timeline:

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 about: Programs of one's own, described in a file of their own; $price a piece.
 network: networks/chain.yaml
 parameters: {level: info, lasting: 10s, price: 5$$}

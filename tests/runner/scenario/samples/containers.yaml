@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: containers
 about: Any two halves of a Compose project; who there is is found before anything is planned.
 parameters: {whole: devnet}

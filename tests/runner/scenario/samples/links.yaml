@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: links
 about: What links do when all is well and when it is not, starving, failing names, resets.
 parameters: {late: 40ms, share: 5%}

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: lopsided
 about: A fifth is cut off from the rest; only the large side finalizes.
 seed: 3

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 name: pods
 about: Pods of a cluster, as a run wrote down who was found.
 network:

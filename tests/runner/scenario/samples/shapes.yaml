@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 about: Every shape of a partition, one way, single links, everybody alone.
 network: {driver: local, nodes: {count: 9, use: devnet}}
 limits: {lose_quorum: true, hit: 100%, time: 20m, blind: 30s}

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 about: Steps that wait for something, follow each other, or are repeated.
 network:
   driver: local

@@ -1,4 +1,4 @@
-seatrial: 1
+seatrial: 2
 network: {driver: local, nodes: {count: 5, use: devnet}}
 parameters: {speed: 50/s}
 workload:

@@ -51,7 +51,7 @@ def test_preset_that_uses_a_saved_value_requires_the_setup_step():
     assert "'setup' step with 'save: account'" in problem.message
     assert positions == [(problem.line, problem.column)]
     network = "{driver: local, nodes: {count: 4, use: devnet}, setup: {run: [id], of: nodes, save: account}}"
-    assert load(f"seatrial: 1\nnetwork: {network}\nworkload: geth\n").problems == []
+    assert load(f"seatrial: 2\nnetwork: {network}\nworkload: geth\n").problems == []
 
 
 def test_request_placeholders_are_preserved_at_load_time():

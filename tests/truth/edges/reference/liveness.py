@@ -46,12 +46,12 @@ def recovers(script: Script, *, is_last: bool = True) -> bool | None:
     return False if (is_long or script.until > script.over) and is_late and noticed < script.closes else None
 
 
-def is_available(script: Script) -> bool | None:
+def is_available(script: Script, *, only_in_faults: bool = False) -> bool | None:
     if script.lasts_s + script.block_s + blur_s(script) < script.within_s:
         return True
     timers = [BEGIN, _last_change(script)] if script.has_during else []
     periods = [*pairwise(timers)]
-    if not script.is_standard:
+    if not only_in_faults:
         periods.append((script.ended + script.boot_s + blur_s(script), script.over))
     longest_s = max((min(b, script.until) - max(a, script.at) for a, b in periods), default=0.0)
     is_long = longest_s > script.within_s + blur_s(script) + script.every_s  # polls blur both ends

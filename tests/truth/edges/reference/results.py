@@ -8,10 +8,13 @@ from tests.truth.edges.monitor import Poll
 from tests.truth.edges.reference.amounts import meets_percentile, stays_bounded
 from tests.truth.edges.reference.liveness import holds_throughout, is_available, recovers
 from tests.truth.edges.reference.safety import is_safe
+from tests.truth.edges.scenarios import OWN
 from tests.truth.edges.scripts import SAFETY, Script
 from tests.truth.edges.store import Request
 
 _REFUTED_BY = {"no crash": "crash", "no rollback": "rollback", "no conflict": "rewrite"}
+_HARMLESS = ("change", "line", "flag", "banner", "leak", "tail", "slowdown")
+"""The defects that only an expectation of the scenario can see. Slow requests still meet their timeout."""
 
 
 def truth_of(
@@ -19,7 +22,7 @@ def truth_of(
 ) -> bool | None:
     if script.is_healthy or phase == "before":
         return True
-    if script.is_standard:
+    if not name.startswith(OWN):
         truth = _standard_truth(script, name, responses)
         is_waived = script.node == script.waived_node and script.topic != "rewrite"
         return True if is_waived and name != "quorum available" else truth
@@ -37,12 +40,18 @@ def truth_of(
 
 
 def _standard_truth(script: Script, name: str, responses: Sequence[Poll]) -> bool | None:
+    if script.topic in _HARMLESS or (script.topic == "rollback" and not script.has_chain):
+        return True
+    if script.topic == "stuck":
+        return not name.startswith("full recovery")
     if script.topic == "bad stop":
         return name != "no crash"
     if _REFUTED_BY.get(name) == script.topic:
         return is_safe(script, "always", responses)
     if name in _REFUTED_BY:
         return None if (script.topic, name) == ("rewrite", "no rollback") else True
+    if name == "no lost chain":
+        return True
     if name == "quorum available":
-        return is_available(script) if script.topic == "halt" else True
+        return is_available(script, only_in_faults=True) if script.topic == "halt" else True
     return None if script.topic in SAFETY else recovers(script, is_last="later" in name or not script.later)

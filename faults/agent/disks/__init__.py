@@ -1,0 +1,1 @@
+"""Nodes' data folders and the file systems that hold them."""

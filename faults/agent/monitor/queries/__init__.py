@@ -1,1 +1,0 @@
-"""Node queries over HTTP or by command."""

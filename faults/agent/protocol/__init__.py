@@ -1,0 +1,1 @@
+"""The agent protocol's framing, replies and shared field types."""

@@ -1,0 +1,1 @@
+"""Node queries over HTTP, over gRPC or by command."""

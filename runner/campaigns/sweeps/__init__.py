@@ -1,0 +1,1 @@
+"""Parameter sweeps, and the summaries of their trials."""

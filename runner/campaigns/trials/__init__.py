@@ -1,0 +1,1 @@
+"""The trials of a campaign: their identity, order, processes, records and results."""

@@ -1,0 +1,1 @@
+"""The finality rules, which predicates apply to their view of a window."""

@@ -1,1 +1,0 @@
-"""Node, network and workload state, rebuilt from journal events."""

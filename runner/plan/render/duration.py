@@ -1,0 +1,38 @@
+"""The expected duration of a trial on a healthy network. Pure."""
+
+from __future__ import annotations
+
+import math
+
+from faults.fields import Duration
+from runner.plan.model import Plan
+from runner.plan.render.estimate import RECOVERY_S, estimate
+
+SET_UP_S = 12.0
+"""The assumed time for starting the network, reaching its steady state, the final audit and the stop."""
+
+
+def expected_duration_s(plan: Plan, *, brief: bool) -> float:
+    """Return how long a trial takes if the network recovers from each fault at once.
+
+    A ``brief`` trial does not watch its own ``after`` expectations until their deadlines.
+    """
+    scheduled = estimate(plan).plan
+
+    def seconds(duration: object) -> float:
+        return duration.seconds(plan.scenario.network.units) if isinstance(duration, Duration) else 0.0
+
+    total_s = max((one.end_s or one.start_s for one in scheduled.occurrences), default=0.0)
+    for one in scheduled.occurrences:
+        total_s += len(one.pending) * (seconds(plan.steps[one.step].lasting) + RECOVERY_S)
+    # A step whose targets depend on facts has no time, and neither have the steps that follow it.
+    for step in (plan.steps[name] for name in scheduled.open_steps):
+        turns = math.ceil(len(plan.nodes) / step.roll.batch) if step.roll else 1
+        turns *= step.repeat.times if step.repeat else 1
+        total_s += turns * (seconds(step.lasting) + RECOVERY_S)
+    watched = [
+        seconds(one.hold) + (0.0 if brief else seconds(one.within))
+        for one in plan.scenario.explicit
+        if one.phase == "after"
+    ]
+    return SET_UP_S + total_s + max([RECOVERY_S, *watched])

@@ -1,0 +1,10 @@
+"""The keys that Seatrial adds to a resolved scenario."""
+
+RESOLVED = "resolved"
+"""The key under which a resolved scenario records its source file."""
+STANDARD = "standard"
+"""The key in ``RESOLVED`` that lists the standard checks to apply, in place of all of them."""
+OPTIONAL = "optional"
+"""The key in ``RESOLVED`` that lists the kinds of fault that need not trigger in a search's trial."""
+SEED_NAMES = "seed_names"
+"""The key in ``RESOLVED`` that maps renamed steps to the names that seed their random choices."""

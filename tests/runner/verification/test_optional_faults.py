@@ -1,0 +1,88 @@
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.scenario import load
+from runner.verification.optional_faults import required_proofs
+from tests.builders.formats import OWN_CHECKS
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+
+def verdict(*, optional=("crash_point",), recovers=True, is_removed=True, is_alone=False):
+    journal = Journal(World(names(3), lambda t, node: {**chain(t), "synced": recovers or t < 10}), until=50)
+    if not is_alone:
+        journal.split(10.0, 14.0, [["n1"], ["n2", "n3"]])
+    journal.step("armed", "crash_point", 15, 20, targets=["n1"], claims=("crash_point",))
+    journal.model(15, {"syscalls": {"n1": [{"do": "kill"}]}}).model(20, {})
+    if is_removed:
+        journal.add("storage", 20.01, node="n1", what="crash_point_end", verified=True, why="no call")
+    checked = scenario(expect("after", "synced", of="faults", within="5s"))
+    return judge(replace(checked, resolved={"resolved": {"optional": optional}}), journal.events())
+
+
+@pytest.mark.parametrize(("recovers", "outcome"), [(True, "held"), (False, "violated")])
+def test_an_optional_fault_that_never_triggers_leaves_the_result_to_the_others(recovers, outcome):
+    result = verdict(recovers=recovers)
+    assert (result.verdict, result.faults[-1].effective) == (outcome, None)
+    assert [one.check for one in result.not_checked] == ["crash_point"]
+
+
+@pytest.mark.parametrize("change", [{"optional": ()}, {"is_removed": False}, {"is_alone": True}])
+def test_it_is_still_a_gap_if_requested_left_armed_or_alone(change):
+    assert verdict(**change).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize(("kind", "is_required"), [("link", False), ("fsync", False), ("crash_point", True)])
+def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
+    proofs = {
+        name: SimpleNamespace(
+            occurrence=SimpleNamespace(kind=name, step=name), effective=None, healed=True, evidence=[1]
+        )
+        for name in ("kill", kind)
+    }
+    searched = SimpleNamespace(resolved={"resolved": {"optional": [kind]}}, timeline=())
+    assert (kind in required_proofs(searched, proofs)) == is_required
+
+
+def with_stall(journal, *, syncs, optional=True, **document):
+    journal.step("stall", "fsync", 15, 20, targets=["n1"], claims=("fsync",))
+    journal.model(15, {"syscalls": {"n1": [{"do": "stall"}]}}).model(20, {})
+    if syncs:
+        journal.add("storage", 16, node="n1", what="fsync", verified=True, why="stalled")
+    journal.add("storage", 20.01, node="n1", what="fsync_end", verified=True, why="removed")
+    step = {
+        "at": "1s",
+        "for": "5s",
+        "fsync": {"of": "n1", "stall": True, "optional": optional},
+        "name": "stall",
+    }
+    network = {
+        "driver": "local",
+        "quorum": "2/3",
+        "nodes": {"count": len(journal.world.nodes), "run": ["node"]},
+        "observe": {"http": "/", "ports": {"api": 80}, "facts": {"height": "height"}},
+    }
+    return judge(load({"network": network, "timeline": [step], **document}).scenario, journal.events())
+
+
+@pytest.mark.parametrize(
+    ("optional", "syncs", "outcome", "is_listed"),
+    [(True, False, "held", True), (True, True, "held", False), (False, False, "inconclusive", False)],
+)
+def test_an_optional_stall_without_a_sync_call_is_listed_as_not_checked(optional, syncs, outcome, is_listed):
+    journal = Journal(World(names(3), lambda t, node: chain(t)), until=50)
+    journal.split(10.0, 14.0, [["n1"], ["n2", "n3"]])
+    result = with_stall(journal, syncs=syncs, optional=optional, expect=[{"always": "up"}], **OWN_CHECKS)
+    assert (result.verdict, "fsync" in {one.check for one in result.not_checked}) == (outcome, is_listed)
+
+
+@pytest.mark.parametrize("syncs", [True, False])
+def test_only_a_stall_that_triggered_shows_an_available_quorum(syncs):
+    journal = Journal(World(names(4), lambda t, node: chain(t)), until=50)
+    journal.split(30.0, 34.0, [["n1", "n2"], ["n3", "n4"]])
+    result = with_stall(journal, syncs=syncs, seatrial=2)
+    claims = [one.verdict for one in result.expectations if one.name == "quorum available"]
+    claims += [one.cause for one in result.not_checked if one.check == "available"]
+    assert claims == ["held" if syncs else "unexamined"]
