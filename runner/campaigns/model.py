@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Literal
 from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
 from runner.records.built_in_rules import BuiltInRules
+from runner.records.comparison import Design, TrialComparison
 from runner.records.containers import ContainerFailure
 from runner.records.gate_gaps import Gap
 from runner.records.standard_checks import AppliedWaiver, NotChecked
@@ -54,6 +55,8 @@ class Series:
     timelines: Mapping[TrialRole, Sequence[Mapping[str, Any]]] = field(default_factory=dict, kw_only=True)
     """The steps that replace those of the file, for each role in which the scenario can run."""
     caveats: tuple[str, ...] = field(default=(), kw_only=True)
+    compares: Design | None = field(default=None, kw_only=True)
+    """How its trials compare the candidate with the previous version, if they do."""
 
     def overrides(self, role: TrialRole | None = None) -> dict[str, str]:
         """Return the ``sets`` with the timeline for a role, by default the series' own."""
@@ -273,6 +276,7 @@ class Result:
     """How its graceful stops ended, including the waived ones."""
     failures: frozenset[tuple[str, str, str]] = field(default=frozenset(), compare=False, kw_only=True)
     """Each failed check, with the fault that it followed, and the node's message without its numbers."""
+    comparison: TrialComparison | None = field(default=None, compare=False, kw_only=True)
 
     @property
     def failed_checks(self) -> frozenset[str]:

@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from runner.records.blind_spots import AnalysisStatus, BlindSpot, CaughtDefect, Incident
 from runner.records.cause import Cause
+from runner.records.comparison import Change, Examined, Figure, TrialComparison
 from runner.records.containers import ContainerFailure
 from runner.records.migration.verdicts import rename_workload_keys
 from runner.records.peer_comparison import PeerComparison
@@ -352,6 +353,8 @@ class Verdict:
     """The standard checks that the steady state removed or narrowed, although no waiver or preset allows
     that; only written if there are any.
     """
+    comparison: TrialComparison | None = None
+    """The measurements of two versions, from which a gate decides; only written if a step measures."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -369,7 +372,7 @@ class Verdict:
             _drop_if_empty(waiver, "line")
         for stop in plain["stops"]:
             _drop_if_empty(stop, "overdue", "version")
-        _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats")
+        _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats", "comparison")
         for expectation in plain["expectations"]:
             _drop_if_empty(expectation, "recovery_range_s", "standard", "source", "hints", "node_versions")
             _drop_if_empty(expectation, "shared_with", "unrecovered_s")
@@ -403,6 +406,8 @@ class Verdict:
             fields["workload"] = {name: _workload(v) for name, v in fields.get("workload", {}).items()}
             for key, record_class in _RECORDS.items():
                 fields[key] = tuple(_record(record_class, item) for item in fields.get(key, ()))
+            if fields.get("comparison"):
+                fields["comparison"] = _comparison(fields["comparison"])
             return cls(**fields)
         except (TypeError, AttributeError, KeyError) as e:
             raise VerdictError(f"the verdict is damaged: {e}") from None
@@ -418,6 +423,13 @@ def _record(record_class: type, data: Mapping[str, Any]) -> Any:
     return record_class(
         **{k: tuple(v) if isinstance(v, list) else v for k, v in _known_fields(record_class, data).items()}
     )
+
+
+def _comparison(data: Mapping[str, Any]) -> TrialComparison:
+    fields = _known_fields(TrialComparison, data)
+    for key, record_class in (("figures", Figure), ("changes", Change), ("examined", Examined)):
+        fields[key] = tuple(_record(record_class, item) for item in fields.get(key, ()))
+    return TrialComparison(**fields)
 
 
 def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:

@@ -84,6 +84,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         stop_outcomes=frozenset(stop.outcome for stop in verdict.stops),
         failures=failures_in(verdict),
         gaps=gaps,
+        comparison=verdict.comparison,
     )
     if verdict.verdict != "inconclusive":
         return result

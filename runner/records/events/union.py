@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any, Union, get_args
 
-from runner.records.events import evidence, nodes, observations, run, workloads
+from runner.records.events import calls, comparisons, evidence, log_kinds, nodes, observations, run, workloads
 
 
 def kinds(*declarations: Any) -> tuple[str, ...]:
@@ -25,7 +25,7 @@ def kinds(*declarations: Any) -> tuple[str, ...]:
 
 EVENTS: Mapping[str, Any] = {
     kind: declared
-    for module in (run, nodes, observations, evidence, workloads)
+    for module in (run, nodes, observations, evidence, workloads, comparisons, calls, log_kinds)
     for declared in vars(module).values()
     for kind in (kinds(declared) if isinstance(declared, type) else ())
 }

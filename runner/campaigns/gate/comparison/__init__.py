@@ -1,0 +1,1 @@
+"""Pools the trials that compare two versions, and applies the waivers of their differences. Pure."""

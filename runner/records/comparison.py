@@ -1,0 +1,132 @@
+"""How a candidate differs from the previous version: in one trial, and over the trials of a gate."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Literal
+
+Design = Literal["periods", "halves"]
+"""How a trial gave both versions the same conditions: in adjacent periods, or side by side."""
+Kind = Literal["pace", "service", "cost", "leak", "peers", "answers", "errors", "metrics"]
+Status = Literal["different", "suspected", "accepted", "listed", "same", "not compared"]
+"""``different`` refuses a release, and ``suspected`` needs another trial. The others prevent no launch."""
+
+
+@dataclass(frozen=True)
+class Measure:
+    """A quantity that is compared. ``title`` names it for people, and ``unit`` is that of its values."""
+
+    kind: Kind
+    title: str
+    unit: str
+
+
+MEASURES: Mapping[str, Measure] = {
+    "block_time": Measure("pace", "block time", "s"),
+    "finality_lag": Measure("pace", "finality lag", "blocks"),
+    "latency": Measure("service", "latency", "ms"),
+    "tail_latency": Measure("service", "tail latency", "ms"),
+    "failed_writes": Measure("service", "failed writes", "%"),
+    "never_included": Measure("service", "writes never included", "%"),
+    "cpu": Measure("cost", "CPU", "% of a core"),
+    "traffic": Measure("cost", "traffic", "kB/s"),
+    "disk_growth": Measure("cost", "disk growth", "kB/s"),
+    "disk_writes": Measure("cost", "disk writes", "kB/s"),
+    "log": Measure("cost", "log", "kB/s"),
+    "memory": Measure("cost", "memory", "MB"),
+    "open_files": Measure("cost", "open files", "files"),
+    "threads": Measure("cost", "threads", "threads"),
+    "restart_time": Measure("cost", "restart time", "s"),
+    "memory_leak": Measure("leak", "memory growth", "MB/min"),
+    "file_leak": Measure("leak", "growth of open files", "files/min"),
+    "thread_leak": Measure("leak", "growth of threads", "threads/min"),
+    "lost_peers": Measure("peers", "peers not regained", "peers"),
+}
+"""By the name that a waiver gives. More is worse in all of them."""
+ANSWER, ERROR_LINE, METRIC = "answer", "error_line", "metric"
+"""The measures of a ``Change``."""
+
+
+@dataclass(frozen=True)
+class Figure:
+    """One measure of both versions in one trial, with one number for each node."""
+
+    measure: str
+    of: str
+    """The group or workload; empty if the network has only one."""
+    previous: tuple[float, ...]
+    candidate: tuple[float, ...]
+    floor: float
+    """The smallest excess that matters, or that this trial could tell from noise."""
+    doubt: str = ""
+    """Why an excess may not be due to the version."""
+
+
+@dataclass(frozen=True)
+class Change:
+    """Something that the candidate answered, logged or exported differently in one trial."""
+
+    measure: str
+    of: str
+    """The read call, the kind of error line, or the metrics endpoint. It is the same in every trial."""
+    what: str
+    """``removed``, ``type``, ``value``, ``error`` or ``added``; for a log line, ``error`` or ``warning``."""
+    field: str
+    """The path in the answer, or the metric's name; empty if the change concerns the whole."""
+    text: str
+    """The change in words, with an example. It may quote a node."""
+    refuses: bool
+    is_certain: bool = False
+    """Whether this trial alone rules out chance and a single odd node. Otherwise another must confirm it."""
+
+
+@dataclass(frozen=True)
+class Examined:
+    """How many calls, log lines or metrics were compared, or else why a measure was not."""
+
+    measure: str
+    of: str = ""
+    count: int = 0
+    problem: str = ""
+
+
+@dataclass(frozen=True)
+class TrialComparison:
+    """Both versions in one trial. Only a gate concludes from it, because one trial can mislead."""
+
+    design: Design
+    previous: str
+    """The name of the previous release, which no later release shares."""
+    candidate: str
+    figures: tuple[Figure, ...] = ()
+    changes: tuple[Change, ...] = ()
+    examined: tuple[Examined, ...] = ()
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """What the trials of a gate show about one measure of one group, workload, call or kind of line."""
+
+    kind: Kind
+    measure: str
+    of: str
+    status: Status
+    title: str
+    text: str
+    """The finding in words, without the title. It may quote a node."""
+    previous: float | None = None
+    candidate: float | None = None
+    unit: str = ""
+    ratio: float | None = None
+    """Candidate ÷ previous; None if the previous value is about 0, or the measure is judged by its excess."""
+    ratio_range: tuple[float, float] | None = None
+    """The lowest and highest ratio that any node and trial gave."""
+    size: float | None = None
+    """What a waiver must accept: the ``ratio``, or else the excess in ``unit``. None for a ``Change``."""
+    fields: tuple[str, ...] = ()
+    """The fields of an answer that changed in a way that refuses."""
+    trials: tuple[str, ...] = field(default=(), compare=False)
+    """The run folders that measured it."""
+    repeat: Design | None = None
+    """For a suspicion, the design of the trial that can resolve it; None if no further trial will."""

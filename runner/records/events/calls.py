@@ -1,0 +1,1 @@
+"""Events with the answers of both versions to the same read calls."""

@@ -1,0 +1,1 @@
+"""Events with the kinds of error and warning line that the nodes logged."""
