@@ -139,9 +139,10 @@ def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) 
                     load.client_failure = reason  # keep the reason of the client's latest failure
     _store_code(stream, ERROR, parse_ranges(causes.get("error_response", "")))
     _store_code(stream, CLIENT_FAILED, client_failures)
-    for first, last in parse_ranges(causes.get("pooled", "")):
-        check_due(stream, last, stream.last_report_at)
-        stream.pooled.add(first, last)
+    for cause, numbers in (("pooled", stream.pooled), ("accepted", stream.accepted)):
+        for first, last in parse_ranges(causes.get(cause, "")):
+            check_due(stream, last, stream.last_report_at)
+            numbers.add(first, last)
 
 
 def _store_code(stream: Stream, code: int, ranges: Iterable[tuple[int, int]]) -> None:

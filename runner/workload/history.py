@@ -171,6 +171,8 @@ class Stream:
     acknowledged: Bitset = field(default_factory=Bitset)
     pooled: Bitset = field(default_factory=Bitset, kw_only=True)
     """The transactions that the node accepted, but did not confirm before their timeout."""
+    accepted: Bitset = field(default_factory=Bitset, kw_only=True)
+    """The other writes that the node accepted and never acknowledged. Nothing sends them again."""
     dropped: list[Dropped] | None = field(default=None, kw_only=True)
     """None if the node's transaction pool was not observed."""
     late: list[tuple[float, float, float]] = field(default_factory=list)
