@@ -133,6 +133,11 @@ class Response:
             return self._complete(b"".join(self._body))
         return False
 
+    def take_partial_body(self) -> bytes:
+        """Return the part of the body that has arrived since the last call, for a response that streams."""
+        parts, self._body = self._body, []
+        return b"".join(parts)
+
     def _complete(self, body: bytes) -> bool:
         """Store the finished body. Always return True, which callers pass on as "complete"."""
         self.body, self._data = body, b""

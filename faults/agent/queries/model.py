@@ -1,7 +1,7 @@
 """Node queries: an HTTP request, a gRPC call, or a command that runs in the node's network namespace.
 
-This module parses and fully validates queries before any is sent. ``http_client``, ``grpc_client`` and
-``commands`` execute them.
+This module parses and fully validates queries before any is sent. ``http_client``, ``grpc_client``,
+``subscriptions`` and ``commands`` execute them.
 
 A query has a ``node``, and a ``key`` that identifies its response (by default the node's name). It is an HTTP
 request (see ``read_request``), whose redirects count as failures, unless it has one of these fields:
@@ -11,6 +11,9 @@ request (see ``read_request``), whose redirects count as failures, unless it has
 - ``grpc``: a method, as ``package.Service/Method``, with ``port``, ``host``, ``headers`` and ``tls`` as for
   HTTP. ``message`` is the serialized request in base64. A ``stream`` is cancelled after ``messages``
   messages. The response is a JSON list of base64 messages.
+- ``subscribe``: a transport. The response is the first event, a refusal, or the outcome ``NO_EVENT``.
+  ``websocket`` sends the payload as a message, ``lines`` reads JSON lines, and both skip the first message,
+  which acknowledges the subscription. ``events`` reads server-sent events.
 - ``pending``: the reason why the query cannot be sent yet.
 
 ``once`` sends an HTTP request on a connection of its own, so that it is never retried. ``keep`` lists the
@@ -22,7 +25,7 @@ from __future__ import annotations
 
 import json
 import os
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from time import monotonic
@@ -43,6 +46,8 @@ SCHEMA_PENDING = f"{INVALID_CALL}the service's types are not loaded yet"
 """The outcome of a gRPC query that could connect, but has no request message yet."""
 NOT_SENT = "not sent: "
 """The prefix of the outcome of a query that is ``pending``, which is no evidence either."""
+NO_EVENT = "the subscription delivered no event"
+"""The outcome of a subscription that the node accepted, and that ended or timed out without an event."""
 _MAX_PARAMETER_BYTES = 4000  # a write below PIPE_BUF is atomic
 _MAX_HEIGHT_CHARS = 100  # characters
 
@@ -92,6 +97,15 @@ class GrpcQuery(HttpQuery):
     is_stream: bool = False
     messages: int | None = None
     """The number of messages after which the stream is cancelled."""
+
+
+@dataclass(frozen=True)
+class Subscription(HttpQuery):
+    """A request that opens a stream of events."""
+
+    transport: str = "events"
+    message: bytes = b""
+    """What to send once a WebSocket is open."""
 
 
 @dataclass(frozen=True)
@@ -225,6 +239,8 @@ class Entry:
             return read_command(self.node, described)
         if described.get("grpc") is not None:
             return read_call(self.node, described)
+        if described.get("subscribe") is not None:
+            return _read_subscription(self.node, described)
         # A response that is filtered by line prefixes (``keep``) may exceed the default size limit.
         return read_request(self.node, described, most=LARGE if self._keep else None)
 
@@ -285,7 +301,11 @@ def _is_valid_variable(name: str, value: Any) -> bool:
 
 
 def read_request(
-    node: str, described: Mapping[str, Any], most: int | None, protocol: str = "http/1.1"
+    node: str,
+    described: Mapping[str, Any],
+    most: int | None,
+    protocol: str = "http/1.1",
+    extra_headers: Mapping[str, str] | None = None,
 ) -> HttpQuery:
     """Validate the description of an HTTP query to a node, and build the query. Raises Refused.
 
@@ -306,19 +326,24 @@ def read_request(
         from faults.agent.queries.tls import read_tls
 
         tls = read_tls(described["tls"], protocol)
-    data = _encode_request(node, described, path, authority=_authority(host, port, tls))
+    data = _encode_request(
+        node, described, path, {"Host": _authority(host, port, tls), **(extra_headers or {})}
+    )
     return HttpQuery(node, host, port, data, most, tls, once=bool(described.get("once")))
 
 
-def _encode_request(node: str, described: Mapping[str, Any], path: str, authority: str) -> bytes:
-    """Encode the HTTP/1.1 request of a query, with ``authority`` as its default Host. Raises Refused.
+def _encode_request(
+    node: str, described: Mapping[str, Any], path: str, default_headers: Mapping[str, str]
+) -> bytes:
+    """Encode the HTTP/1.1 request of a query, whose own headers replace ``default_headers``. Raises Refused.
 
     The field ``post`` is sent as JSON, and ``body`` as text.
     """
     header_fields = {
-        "Host": authority,
+        "Host": default_headers["Host"],  # first, as RFC 9110 recommends
         "Accept": "*/*",
         "Accept-Encoding": "identity",  # compression is not supported
+        **default_headers,
     }
     body = b""
     has_body = "post" in described or described.get("body") is not None
@@ -359,6 +384,33 @@ def _format_headers(node: str, default_headers: Mapping[str, str], custom_header
     ):
         raise Refused(f"node {node}: each header must be a single line of plain text")
     return header_text
+
+
+def _read_subscription(node: str, described: Mapping[str, Any]) -> Subscription:
+    """Parse ``{"subscribe"}`` and an HTTP request. Raises Refused."""
+    transport, message = described["subscribe"], b""
+    headers: dict[str, str] = {}
+    if transport == "websocket":
+        message = (
+            json.dumps(described["post"]) if "post" in described else str(described.get("body") or "")
+        ).encode()
+        described = {
+            field: value for field, value in described.items() if field not in ("post", "body", "method")
+        }
+        headers = {
+            "Connection": "Upgrade",
+            "Upgrade": "websocket",
+            "Sec-WebSocket-Version": "13",
+            "Sec-WebSocket-Key": b64encode(os.urandom(16)).decode(),
+        }
+    elif transport == "events":
+        headers = {"Accept": "text/event-stream"}
+    elif transport != "lines":
+        raise Refused(f"node {node}: 'subscribe' must be websocket, events or lines, not {transport!r}")
+    http = read_request(node, described, most=None, extra_headers=headers)
+    return Subscription(
+        node, http.host, http.port, http.data, tls=http.tls, once=True, transport=transport, message=message
+    )
 
 
 def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:

@@ -16,19 +16,22 @@ from faults.agent.queries.model import (
     ProgramQuery,
     Query,
     QueryResult,
+    Subscription,
 )
 from faults.agent.queries.programs import Programs
+from faults.agent.queries.subscriptions import SubscriptionClient
 from faults.agent.worker.event_loop import MonitorLoop
 from faults.agent.worker.node_registry import WatchedNodes
 
 
 class QueryRouter:
-    """Routes each query to the HTTP client, the gRPC client or the command runner."""
+    """Routes each query to the HTTP, gRPC or subscription client, or to the command runner."""
 
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
         self._loop, self._nodes = loop, nodes
         self._grpc: HttpClient | None = None
         self._http = HttpClient(loop, nodes)
+        self._subscriptions = SubscriptionClient(loop, nodes)
         self._commands = Commands(loop, nodes)
         self._programs = Programs(loop, nodes)
 
@@ -51,6 +54,8 @@ class QueryRouter:
 
             self._grpc = self._grpc or GrpcClient(self._loop, self._nodes)
             return self._grpc.ask(query, done)
+        if isinstance(query, Subscription):
+            return self._subscriptions.ask(query, done)
         return self._http.ask(query, done)
 
     def fetch(
@@ -85,5 +90,6 @@ class QueryRouter:
         self._commands.close()
         self._programs.close()
         self._http.close()
+        self._subscriptions.close()
         if self._grpc is not None:
             self._grpc.close()
