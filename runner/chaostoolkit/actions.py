@@ -66,7 +66,7 @@ def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]
         client = network_client.current(configuration)
         return client.inject(step_arguments.step_of(kind, arguments))
 
-    invalid_fields: tuple[str, ...] = ()
+    invalid_fields: tuple[str, ...] = ("measure",)  # only a scenario's own steps have periods
     if fault.momentary:  # such as a restart, which has no duration
         invalid_fields += DURATION_FIELDS
     if fault.timed:  # it schedules its own changes

@@ -52,7 +52,9 @@ class EarlyEnd:
         self._every_s = EVERY_S
         self._outlasts_violation = False
 
-    def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> EarlyEndMode:
+    def check(
+        self, plan: Plan, now: float, at: float, events: Iterable[Event], *, awaits_period: bool = False
+    ) -> EarlyEndMode:
         """Return why the run can end now, or "" if it must continue.
 
         ``violated`` means that an expectation has definitely failed. ``decided`` means that all faults and
@@ -60,7 +62,7 @@ class EarlyEnd:
 
         Judging the whole journal (``events``) is slow, so it is done only if the live statuses suggest one of
         these outcomes. ``now`` is the current time on the run clock, and ``at`` the same time on the
-        timeline.
+        timeline. With ``awaits_period``, a ``measure`` has not ended, so only a violation ends the run.
         """
         if not self._mode or now < self._next_check_at:
             return ""
@@ -75,7 +77,7 @@ class EarlyEnd:
         are_faults_over = (
             self._mode != "violated" and faults_end_s is not None and at > faults_end_s + AFTER_S
         )
-        seems_decided = are_windows_finished and are_faults_over
+        seems_decided = are_windows_finished and are_faults_over and not awaits_period
         if not (live_violations or seems_decided) or not self._catch_up():
             return ""
 

@@ -37,6 +37,7 @@ from runner.engine.observe.log_archive import LogArchive
 from runner.engine.observe.logs import LogFollower
 from runner.engine.observe.polling import Observation
 from runner.engine.observe.reachability import ReachabilityMonitor
+from runner.engine.periods import Periods
 from runner.engine.preflight import PreflightError, check_hosts
 from runner.engine.programs.watch import ProgramWatch
 from runner.engine.quiet_period import QUIET_TICK_S, QuietPeriods
@@ -84,6 +85,14 @@ MAX_START_WAIT_S = 60.0
 NO_SAMPLES_TIMEOUT_S = 60.0
 SLICE_S = 0.25
 """How long the event loop works on a backlog before it runs its timers."""
+
+
+class _NoRounds:
+    def start(self, step: str | None) -> None:
+        pass
+
+    def poll(self) -> bool:
+        return True
 
 
 class _Interrupted(Exception):
@@ -175,9 +184,10 @@ class LiveRun:
         self.programs = ProgramWatch(self, self._scenario.folder, directory.path)
         self._refuses_same = gate_needs is not None and not gate_needs.get("allows_same")
         self._genesis = Genesis(self.driver, self.clock, self.watch.facts)
-        self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
+        self._periods = Periods(self.clock, self.watch, self.write, _NoRounds())
+        self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis, self._periods.postpones)
         self._steady_state = SteadyStateWait(self, phase * self.observation.sampling_interval_s, TICK_S)
         self._phase, self._gate_check = phase, GateCheck(gate_needs, needs_all_checks=needs_all_checks)
         self.activities = Activities(self, self._scenario, log, self._events.put)
@@ -231,6 +241,7 @@ class LiveRun:
         self._extension.feed(record)
         self.observation.follow(record)
         self.programs.follow(record)
+        self._periods.follow(record)
         if self._listener is not None:
             self._listener(record)
 
@@ -507,7 +518,7 @@ class LiveRun:
 
         ``learnt`` holds the values that were measured in the steady state.
         """
-        if not self.programs.has_baseline():
+        if not (self.programs.has_baseline() and self._periods.may_begin_timeline()):
             return  # the next tick calls again
         event: SteadyEvent = {"t": now, "zero": now, "learnt": learnt}
         if self._phase:
@@ -550,7 +561,8 @@ class LiveRun:
             self.loads.read_back_so_far(lambda: self.if_reachable(self._keep_faults_on_time))
             self.triggers.has_read_back()
         self._keep_faults_on_time()
-        closes_s = self._last_window_closes_s()
+        self._periods.advance(self.scheduler.plan)
+        closes_s = None if self._periods.are_pending else self._last_window_closes_s()
         now = self.clock.now()
         restart_delay_s = self.watch.longest_stop_s(now) + self.agent_events.restart_delay_s(now)
         # Slow the heartbeats and the event loop down while no fault is near, unless something needs them.
@@ -567,7 +579,7 @@ class LiveRun:
         """End the run if it has reached its planned end, or if its verdict allows an early end.
 
         The planned end is ``closes_s``, the timeline time at which the last expectation window closes. It is
-        None while unknown. Six things can postpone that end:
+        None while unknown, and until the last ``measure`` has ended. Six things can postpone that end:
 
         - Nodes were slow to stop or were restarted late, by ``restart_delay_s``.
         - A host stalled, and an expectation is failing.
@@ -595,7 +607,11 @@ class LiveRun:
                 self.end("plan", "")
         elif not self.triggers.has_undecided_exit:
             reason = self._early_end.check(
-                self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
+                self.scheduler.plan,
+                self.clock.now(),
+                self.clock.timeline(),
+                self.record,
+                awaits_period=self._periods.are_pending,
             )
             if reason:
                 self.end(reason, "")

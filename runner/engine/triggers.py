@@ -6,7 +6,7 @@ hosts apply it together.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 
 from faults.fields import Targets
@@ -55,7 +55,16 @@ class TriggerOutcome:
 class Triggers:
     """Evaluates the run-time conditions that start or end steps, or abort the run."""
 
-    def __init__(self, clock: RunClock, watch: LiveJudge, write: Write, genesis: Genesis) -> None:
+    def __init__(
+        self,
+        clock: RunClock,
+        watch: LiveJudge,
+        write: Write,
+        genesis: Genesis,
+        awaits_period: Callable[[str], bool] = lambda step: False,
+    ) -> None:
+        """``awaits_period`` returns whether a step must wait for the ``measure`` of a step above it."""
+        self._awaits_period = awaits_period
         self._clock, self._watch, self._write = clock, watch, write
         self._genesis = genesis
         self._genesis_unknown_at = 0.0
@@ -152,7 +161,7 @@ class Triggers:
         """Add an unscheduled step to the plan once it has nothing left to wait for.
 
         A step may wait for four things, in this order: the chain's genesis time to be known, its own start
-        time, the network's recovery from earlier steps, and its ``when`` condition.
+        time, the network's recovery from earlier steps with their periods, and its ``when`` condition.
 
         Return the plan, which is unchanged while the step waits, and the reason if the step can never start
         (otherwise an empty string).
@@ -169,6 +178,8 @@ class Triggers:
                 opens_s = self._skip_missed_boundaries(plan, step.at.name, opens_s)
         if step.after_recovery:
             self._follow_recovery(plan, step, now)
+            if self._awaits_period(step.name):
+                return plan, ""
         # Decide slightly before the step is due, so that the agents get it in time.
         advance_s = REDRAW_S if redraws_targets or _is_on_its_own(plan, step, opens_s) else LEAD_S
         if opens_s is None or now < opens_s - advance_s:

@@ -252,6 +252,8 @@ def describe_modifiers(step: Step) -> list[str]:
         )
     if step.until is not None:
         parts.append("or until its condition holds")
+    if step.measure:
+        parts.append(f"after the recovery, measured for {step.measure}")
     return parts
 
 

@@ -93,6 +93,9 @@ def report_format_2_features(
             report.add(loc, f"{text}; with 'seatrial: 2', it would follow the step above it")
         if step is None:
             continue
+        if step.measure:
+            text = "'measure' follows the standard recovery, which format 1 lacks: write seatrial: 2"
+            report.add((*loc, "measure"), text, key=True)
         if step.roll and step.roll.awaits_recovery:
             text = "'roll' needs either an interval ('roll: 10s') or 'next' (a predicate) with 'within'"
             report.add((*loc, "roll"), text, key=True)

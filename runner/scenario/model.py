@@ -283,6 +283,13 @@ class StepFields(Values):
     """Switches the fault on and off repeatedly."""
     repeat: Repeat | None = None
     """Runs the step several times."""
+    measure: DurationField | None = None
+    """Time for which the network is left undisturbed, once it has recovered from this step and those above
+    it (format 2). The nodes then answer one round of read calls, before the next step starts. A gate compares
+    versions in such periods. On a slow chain, the period is extended to ten block intervals of the steady
+    state, but at most fourfold. If the first step is an ``upgrade`` with ``upon``, the time before the first
+    halt is measured too.
+    """
 
 
 class Step(StepFields):

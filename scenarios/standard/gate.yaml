@@ -3,6 +3,9 @@ gate: standard
 about: The life of a node, on the release that you want to launch. Name your network with --network FILE.
 candidate: true
 scenarios:  # those that refuse most often come first
+  - {file: compare-periods.yaml, optional: true}
+  - {file: compare-halves.yaml, optional: true}
+  - {file: compare-swapped.yaml, optional: true, times: 0}  # only confirms a difference
   - {file: pause-leader.yaml, optional: true}
   - {file: pause-any-node.yaml, optional: true, instead: true}
   - {file: relapse.yaml, optional: true}

@@ -113,8 +113,9 @@ class SeriesFields(Values):
 
     file: str
     """Scenario file, relative to the gate file."""
-    times: Annotated[int, Field(ge=1, le=MAX_GATE_TRIALS)] = 1
-    """Number of conclusive trials to run."""
+    times: Annotated[int, Field(ge=0, le=MAX_GATE_TRIALS)] = 1
+    """Number of conclusive trials to run. A scenario that compares the candidate with the previous version
+    may have 0, and then runs only to confirm a difference."""
     set: dict[str, Any] = Field(default_factory=dict)
     """Values for the scenario's parameters, or for paths in its file. ``--param`` overrides a parameter, also
     a swept one."""

@@ -232,13 +232,14 @@ class _Reader:
     """Those of ``left_out`` that lack only a line in the network file, by cause."""
     base: Scenario | None = None
     """With ``candidate``, the network that the scenarios share."""
+    _spared: list[str] = field(default_factory=list)
     _invalid_networks: set[str] = field(default_factory=set)
     _bases: dict[str, Loaded] = field(default_factory=dict)
 
     @property
     def names(self) -> list[str]:
         """The names of the scenarios that run or are left out."""
-        return [*scenario_names(self.scenarios), *self.left_out]
+        return [*scenario_names(self.scenarios), *self.left_out, *self._spared]
 
     def series(self) -> list[Series]:
         """Return all series, with sweeps expanded in the order of their values."""
@@ -316,8 +317,14 @@ class _Reader:
             if item.trial:
                 self._report.add((*loc, "trial"), "'trial' needs 'candidate: true' in the gate", key=True)
         loaded = [pair for one in variants if (pair := self._load_series(one, raw, item, loc))]
+        if not item.times and any(not one.compares for _, one in loaded):
+            text = "'times: 0' is only for a scenario that compares versions in a gate with 'candidate: true'"
+            self._report.add((*loc, "times"), f"{text}: write 1 or more, or remove the entry")
         if series.name in self.left_out:
             self.left_out_files.add(Path(series.file).resolve())
+            if not item.times:  # it might never have run, so it is no limit of a launch
+                del self.left_out[series.name]
+                self._spared.append(series.name)
         return [(pair[0], _with_host_needs(*pair)) for pair in loaded] if self._fields.candidate else loaded
 
     def _on_candidate(
@@ -349,7 +356,7 @@ class _Reader:
                 return [on_candidate(series, content, Traits(base))]
             except Unsupported as reason:
                 self.left_out[series.name] = str(reason)
-                if isinstance(reason, NoDataFolder):
+                if isinstance(reason, NoDataFolder) and item.times:
                     self.unmet["no_data"].append(series.name)
                 if not item.optional:
                     text = f"{item.file} is not supported, because {reason}; add 'optional: true'"
@@ -412,7 +419,8 @@ class _Reader:
         ):
             is_unversioned = item.sweep == "versions" and not series.values
             self.left_out[name] = "no running group declares 'versions'" if is_unversioned else reason
-            if self._fields.candidate and scenario and network_support.lacks_only_start_command(scenario):
+            is_gap = self._fields.candidate and item.times
+            if is_gap and scenario and network_support.lacks_only_start_command(scenario):
                 self.unmet["no_start"].append(name)
             return None
         if loaded.problems and self._fields.candidate:  # the fitted timeline has no lines to point at
@@ -469,7 +477,7 @@ class _Reader:
 
 def _with_host_needs(scenario: Scenario, series: Series) -> Series:
     """Let a host leave a candidate's series out only if the network file accepts that."""
-    if series.optional and series.name in scope.skipped_if_unsupported(scenario):
+    if series.optional and (not series.times or series.name in scope.skipped_if_unsupported(scenario)):
         return series
     needs = HostNeeds(
         scenario=series.name, requirements=[*step_requirements(scenario)], is_optional=series.optional

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
+from itertools import zip_longest
 
 from faults.fields import Duration
 from runner.plan.model import Plan
+from runner.plan.periods import expected_period_s
 from runner.plan.render.estimate import RECOVERY_S, estimate
 
 SET_UP_S = 12.0
@@ -30,6 +32,10 @@ def expected_duration_s(plan: Plan, *, brief: bool) -> float:
         turns = math.ceil(len(plan.nodes) / step.roll.batch) if step.roll else 1
         turns *= step.repeat.times if step.repeat else 1
         total_s += turns * (seconds(step.lasting) + RECOVERY_S)
+    # The estimate includes a period only in the start of the step below it.
+    for step, below in zip_longest(plan.steps.values(), [*plan.steps][1:]):
+        if below is None or below in scheduled.open_steps:
+            total_s += expected_period_s(step, plan.scenario.network.units)
     watched = [
         seconds(one.hold) + (0.0 if brief else seconds(one.within))
         for one in plan.scenario.explicit

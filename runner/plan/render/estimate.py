@@ -8,6 +8,7 @@ from itertools import takewhile
 
 from runner.plan import planner, times
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
+from runner.plan.periods import expected_period_s
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
 from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from runner.scenario.model import Step
@@ -83,7 +84,7 @@ def _start_s(plan: Plan, name: str) -> float | None:
     """Return the assumed start of an unscheduled step; None while it depends on another such step.
 
     A step with ``after_recovery`` is assumed to wait for the end of the steps listed before it, and then for
-    the longest ``within`` of the ``after: faults`` expectations.
+    the longest ``within`` of the ``after: faults`` expectations, and for the period of the step above it.
     """
     # The step's earliest start, assuming that protocol time (such as epochs) begins at 0 s.
     opens_s = planner.opens_at(plan, name, genesis_s=0.0)
@@ -94,7 +95,9 @@ def _start_s(plan: Plan, name: str) -> float | None:
     ended_s = _end_of_earlier_steps(plan, name)
     if ended_s is None:
         return None
-    return max(opens_s, ended_s + _longest_recovery_s(plan, plan.steps[name]))
+    *_, above = None, *takewhile(lambda step: step.name != name, plan.steps.values())
+    period_s = expected_period_s(above, plan.scenario.network.units) if above else 0.0
+    return max(opens_s, ended_s + _longest_recovery_s(plan, plan.steps[name]) + period_s)
 
 
 def _end_of_earlier_steps(plan: Plan, name: str) -> float | None:

@@ -25,7 +25,7 @@ Need = Literal[
     "removal",
     "epoch",
 ]
-Role = Literal["leader", "proposer", "heaviest", "first", "alternate", "expendable", "any"]
+Role = Literal["leader", "proposer", "heaviest", "first", "alternate", "other_half", "expendable", "any"]
 NeedsField = Annotated[list[Need], BeforeValidator(as_list, json_schema_input_type=Need | list[Need])]
 RolesField = Annotated[list[Role], BeforeValidator(as_list, json_schema_input_type=Role | list[Role])]
 
@@ -75,14 +75,16 @@ class PortableStepFields(Values):
 
     only_if: NeedsField = Field(default_factory=list)
     """Requirements, as in ``needs``, without which the step is left out, with a note. With ``each``,
-    ``spare_validator`` also needs a validator in that group.
+    ``spare_validator`` also needs a validator in that group. The ``measure`` of a step that is left out
+    passes to the step above it, unless that has its own.
     """
     role: RolesField = Field(default_factory=list)
     """Narrows the fault's targets to the first of these roles that the network has, in place of ``of`` and
     ``where``. It is an error if the network has none. ``leader``, ``proposer``: the nodes whose fact
     ``leader`` or ``proposes`` is true at the step's start. ``heaviest``: the validator with the most declared
     stake, if the stakes differ. ``first``: the first node, or any node of an existing network, whose names
-    may change. ``alternate``: every other node of the groups with ``versions``. ``any``: every node.
+    may change. ``alternate``: every other node of the groups with ``versions``. ``other_half``: their other
+    nodes, if one of those groups has two. ``any``: every node.
     ``expendable``: the node with the least stake, unless it cannot sync from an empty disk, for example
     because it is a quorum by itself. Workloads with ``find`` send it no writes, which a wipe could erase.
     """

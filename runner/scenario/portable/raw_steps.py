@@ -12,7 +12,7 @@ from runner.scenario.timeline.steps import STEP_KEYS
 RawStep = dict[str, Any]
 PORTABLE_STEP_KEYS = frozenset(PortableStepFields.model_fields)
 ANY_REMOVAL = "any removal"
-UPGRADE, REQUEST = "upgrade", "request"
+UPGRADE, REQUEST, MEASURE = "upgrade", "request", "measure"
 
 
 def kind_of(step: Mapping[str, Any]) -> str:
@@ -24,6 +24,11 @@ def fault_of(step: Mapping[str, Any]) -> dict[str, Any]:
     """Return a copy of the fields of a step's fault. A bare value counts as ``of``."""
     fault = step.get(kind_of(step), {})
     return dict(fault) if isinstance(fault, dict) else {"of": fault}
+
+
+def with_measure_of(step: RawStep, left_out: Mapping[str, Any]) -> RawStep:
+    """Return a step with the ``measure`` of the step below it, which is left out. Its own is kept."""
+    return {**step, MEASURE: left_out[MEASURE]} if MEASURE in left_out and MEASURE not in step else step
 
 
 def is_last_version(step: Mapping[str, Any]) -> bool:

@@ -39,14 +39,22 @@ def _first(traits: Traits, groups: Sequence[Group]) -> TargetFields:
     return {"of": groups[0].members[0] if has_stable_names else groups[0].name}
 
 
-def _alternate(traits: Traits, groups: Sequence[Group]) -> TargetFields:
+def _alternate(traits: Traits, groups: Sequence[Group], *, start: int = 0) -> TargetFields:
     if not traits.network.surveyed:
         return {"pick": "any 50%"}
-    chosen = [node for group in traits.versioned or traits.groups for node in group.members][::2]
+    chosen = [node for group in traits.versioned or traits.groups for node in group.members][start::2]
     others = {node for group in traits.groups if group not in groups for node in group.members}
     if own := [node for node in chosen if node not in others]:
         return {"of": own}
     raise Unsupported("none of its nodes is among every other node")
+
+
+def _other_half(traits: Traits, groups: Sequence[Group]) -> TargetFields:
+    """Nodes are comparable only within a group, so the halves must share one."""
+    split = (group for group in traits.versioned or traits.groups if not group.helper)
+    if traits.network.surveyed and all(len(group.members) < 2 for group in split):
+        raise Unsupported(f"no group {'with versions ' if traits.versioned else ''}has two nodes")
+    return _alternate(traits, groups, start=1)
 
 
 def _expendable(traits: Traits, groups: Sequence[Group]) -> TargetFields:
@@ -90,6 +98,7 @@ _TARGETS: Mapping[Role, Callable[[Traits, Sequence[Group]], TargetFields]] = {
     "heaviest": _heaviest,
     "first": _first,
     "alternate": _alternate,
+    "other_half": _other_half,
     "expendable": _expendable,
     "any": lambda traits, groups: {},
 }

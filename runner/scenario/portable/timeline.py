@@ -13,6 +13,7 @@ from runner.scenario.model import Group
 from runner.scenario.portable.fields import PortableStepFields, Role
 from runner.scenario.portable.needs import WHY_UNMET, removal_of, why_left_out
 from runner.scenario.portable.raw_steps import (
+    MEASURE,
     PORTABLE_STEP_KEYS,
     REQUEST,
     UPGRADE,
@@ -21,6 +22,7 @@ from runner.scenario.portable.raw_steps import (
     is_any_removal,
     is_last_version,
     kind_of,
+    with_measure_of,
 )
 from runner.scenario.portable.roles import first_role
 from runner.scenario.portable.traits import Traits, Unsupported
@@ -46,6 +48,12 @@ class Timeline:
     steps: list[FittedStep] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
+    def add(self, steps: Sequence[FittedStep], written: RawStep) -> None:
+        """Append the steps that a ``written`` one has become. If there are none, keep its ``measure``."""
+        if self.steps and not steps:
+            self.steps[-1] = replace(self.steps[-1], step=with_measure_of(self.steps[-1].step, written))
+        self.steps += steps
+
 
 def written_name(step: Mapping[str, Any]) -> str:
     """Return the name by which a file refers to all repetitions of a step; empty if it has none."""
@@ -59,14 +67,13 @@ def fit_timeline(written: Sequence[RawStep], traits: Traits) -> Timeline:
     for each, adjacent in groupby(enumerate(written), key=lambda item: item[1].get("each")):
         block = {index: _with_references(step, repetitions) for index, step in adjacent}
         if each is None:
-            timeline.steps += (
-                one for index, step in block.items() for one in _fit(index, step, traits, timeline.notes)
-            )
+            for index, step in block.items():
+                timeline.add([*_fit(index, step, traits, timeline.notes)], step)
             continue
         repeated = _for_each(traits.groups if each == "group" else traits.changed_groups, block, traits)
         for one in (one for one in repeated.steps if one.origin):
             repetitions.setdefault(one.origin, []).append(one.step["name"])
-        timeline.steps += repeated.steps
+        timeline.add(repeated.steps, block[max(block)])
         timeline.notes += repeated.notes
     return timeline
 
@@ -191,6 +198,8 @@ def _upgrades(step: RawStep, traits: Traits) -> Iterator[RawStep]:
         upgrade = {**step, UPGRADE: fault | {"of": nodes, "to": version}}
         if len(targets) > 1:
             upgrade["name"] = f"{name}-{version}" if number else name
+        if number < len(targets) - 1:
+            upgrade.pop(MEASURE, None)
         if number and not timing:
             upgrade = {key: value for key, value in upgrade.items() if key not in ("at", "when", "within")}
             upgrade |= {} if "roll" in step else {"at": name}

@@ -215,7 +215,38 @@ def check_times(
                 f"step '{parsed.name}' would begin at {times.start:g}s, and limits.time ends the run "
                 f"at {limits.time}",
             )
+    _check_periods(drafts, resolver, limit_s)
     return resolver.known
+
+
+def _check_periods(drafts: Sequence[ParsedStep], resolver: _TimeResolver, limit_s: float | None) -> None:
+    """Report the steps that could act during a ``measure``, and the periods that outlast the time limit."""
+    report, total_s = resolver.context.report, 0.0
+    measured = endless = ""
+    waiting: set[str] = set()  # the steps that cannot start before the latest period has ended
+    for parsed, step in ((one, one.step) for one in drafts):
+        if step is None or step.after_recovery or (step.at and split_occurrence(step.at.name)[0] in waiting):
+            waiting.add(parsed.name)
+        elif measured:
+            waiting.add(parsed.name)  # reported once, and not again for the steps that follow it
+            text = f"'{parsed.name}' could start while the network is measured after '{measured}'"
+            key = "at" if "at" in parsed.raw else "when"
+            report.add((*parsed.loc, key), f"{text}: remove '{key}', or add 'after_recovery: true'", key=True)
+        if step is not None and step.lasting == "rest":
+            endless = parsed.name
+        if step is None or (length_s := resolver.seconds(step.measure)) is None:
+            continue
+        measured, waiting, total_s = parsed.name, set(), total_s + length_s
+        loc = (*parsed.loc, "measure")
+        if length_s <= 0:
+            report.add(loc, f"the duration in 'measure' must be longer than {step.measure}")
+        elif endless:
+            report.add(
+                loc, f"'measure' needs a time without faults, but '{endless}' has 'for: rest'", key=True
+            )
+        elif limit_s is not None and total_s - length_s < limit_s <= total_s:
+            text = f"the periods up to here take {total_s:g}s, and limits.time ends the run at {limit_s:g}s"
+            report.add(loc, f"{text}: shorten them, or raise the limit")
 
 
 def _check_durations(parsed: ParsedStep, step: Step, resolver: _TimeResolver) -> None:

@@ -13,15 +13,20 @@ from typing import Any
 
 from faults.fields import as_list
 from faults.upgrade import LAST_VERSION
+from runner.campaigns.gate.candidate import comparing_steps
+from runner.campaigns.gate.candidate.scope import skipped_if_unsupported
 from runner.campaigns.gate.candidate.step_waivers import widened_waivers
 from runner.campaigns.model import Candidate, Series, TrialRole
 from runner.scenario.observers.observe import protocols_of
 from runner.scenario.portable.fitting import fit, workload_override
-from runner.scenario.portable.raw_steps import REQUEST, UPGRADE, RawStep, fault_of, kind_of
+from runner.scenario.portable.raw_steps import MEASURE, REQUEST, UPGRADE, RawStep, fault_of, kind_of
 from runner.scenario.portable.timeline import FittedStep, fit_timeline
 from runner.scenario.portable.traits import Traits, Unsupported
 from runner.scenario.problems import Loc
 from runner.scenario.standard.conditions import has_peers
+
+_MIRRORED = {"compare-swapped": "compare-halves"}
+"""A standard scenario → the one with the same faults, whose ``skip`` also applies to it."""
 
 
 def candidate_of(traits: Traits) -> Candidate:
@@ -37,26 +42,40 @@ def candidate_of(traits: Traits) -> Candidate:
 def on_candidate(series: Series, content: Mapping[str, Any], traits: Traits) -> Series:
     """Return the series with its role and timelines, for a scenario's ``content``. Raises Unsupported."""
     _refuse_if_skipped(series.name, traits)
+    _refuse_if_skipped(_MIRRORED.get(series.name, ""), traits)
     written: list[RawStep] = content["timeline"]
-    has_upgrade = UPGRADE in written[0]
-    is_mixed = has_upgrade and as_list(written[0].get("role")) == ["alternate"]
-    steps = _upgrade_first(written, is_mixed=is_mixed) if traits.versioned or has_upgrade else written
-    if not is_mixed:
+    has_upgrade, design = UPGRADE in written[0], comparing_steps.design_of(written)
+    is_mixed = design == "halves" or (has_upgrade and as_list(written[0].get("role")) == ["alternate"])
+    notes: list[str] = []
+    if design:
+        steps = comparing_steps.adapted(written, traits, _skips(traits), notes)
+    else:
+        steps = _upgrade_first(written, is_mixed=is_mixed) if traits.versioned or has_upgrade else written
+    if not (is_mixed or design):
         steps = [*steps, *_repeats_at_candidate(steps[1:], traits)]
     fitted = fit({**content, "timeline": steps}, traits)
     timeline = [one.step for one in fitted.steps]
     role: TrialRole = "mixed" if is_mixed else "candidate"
     timelines: dict[TrialRole, Sequence[RawStep]] = {role: timeline}
-    if traits.versioned:
+    if traits.versioned and not design:
         timelines[role] = timeline = [*_after_upgrade(fitted.steps, traits)]
     if traits.versioned and not traits.halt:
         timelines["previous"] = [_on_previous(step, traits) for step in timeline]
     overrides = {**fitted.overrides, **dict(_defaults(traits))}
-    if waivers := widened_waivers(traits.raw_network.get("waive", []), timeline, written):
+    related = comparing_steps.related_steps(timeline) if design else {}
+    if waivers := widened_waivers(traits.raw_network.get("waive", []), timeline, written, related):
         overrides["network", "waive"] = waivers
     sets = {".".join(map(str, loc)): json.dumps(one, ensure_ascii=False) for loc, one in overrides.items()}
     kept = {path: one for path, one in series.sets.items() if path.split(".")[0] not in (*sets, "timeline")}
-    return replace(series, sets=kept | sets, role=role, timelines=timelines, caveats=tuple(fitted.notes))
+    caveats = (*notes, *fitted.notes)
+    return replace(series, sets=kept | sets, role=role, timelines=timelines, caveats=caveats, compares=design)
+
+
+def _skips(traits: Traits) -> set[str]:
+    """Return the scenarios that the network or its presets do without, at least on some hosts."""
+    protocols = protocols_of(traits.network.observe, traits.network.groups).values()
+    skipped = {name for protocol in protocols for name in protocol.skip}
+    return {*skipped, *traits.raw_network.get("skip", {}), *skipped_if_unsupported(traits.base)}
 
 
 def _refuse_if_skipped(name: str, traits: Traits) -> None:
@@ -84,7 +103,8 @@ def _upgrade_first(written: Sequence[RawStep], *, is_mixed: bool) -> list[RawSte
         **({"role": "alternate"} if is_mixed else {}),
     }
     if UPGRADE in first:
-        return [upgrade | {key: first[key] for key in ("name", "at", "roll") if key in first}, *others]
+        kept = {key: first[key] for key in ("name", "at", "roll", MEASURE) if key in first}
+        return [upgrade | kept, *others]
     start = {"at": first["at"]} if "at" in first else {}
     return [upgrade | start, {key: value for key, value in first.items() if key != "at"}, *others]
 
@@ -149,4 +169,4 @@ def _on_previous(step: RawStep, traits: Traits) -> RawStep:
         return step
     timing = {key: value for key, value in step.items() if key not in (UPGRADE, "for")}
     targets = {key: value for key, value in fault_of(step).items() if key not in ("to", "upon")}
-    return {**timing, "restart": {**targets, "signal": "term", "replace": traits.network.replaces_nodes}}
+    return {**timing, "restart": comparing_steps.like_upgrade(targets, traits)}

@@ -27,6 +27,8 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
     one, other = scenarios[first.name], scenarios[second.name]
     if _conditions(one) != _conditions(other) or first.times != second.times or one.explicit:
         return None
+    if any(step.measure for step in (*one.timeline, *other.timeline)):
+        return None  # a period must have the history that its own scenario gives it
     upgrades = len(_upgrades(other))
     faults = [dict(step) for step in other.resolved["timeline"][upgrades:]]
     if faults and str(faults[0].get("at"))[0].isdigit():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any
 
@@ -12,12 +12,17 @@ from runner.scenario.portable.raw_steps import RawStep, fault_of, kind_of
 from runner.scenario.portable.timeline import written_name
 
 
-def widened_waivers(declared: Any, steps: Sequence[RawStep], written: Sequence[RawStep]) -> list[Any]:
+def widened_waivers(
+    declared: Any,
+    steps: Sequence[RawStep],
+    written: Sequence[RawStep],
+    related: Mapping[str, Collection[str]],
+) -> list[Any]:
     """Return the waivers for a trial's ``steps``; empty if the ``declared`` ones need no change.
 
     A waiver for a ``written`` step also covers its repetitions and its sequel, whose names extend its own.
     Damage that shows only later cannot be dated between a fault and the step that prepares it, so a waiver
-    of such a check covers both.
+    of such a check covers both. ``related`` maps a step to further steps and faults whose waivers cover it.
     """
     waivers = deepcopy(as_list(declared))
     names = [step["name"] for step in steps if "name" in step]
@@ -25,6 +30,11 @@ def widened_waivers(declared: Any, steps: Sequence[RawStep], written: Sequence[R
     for waiver in (waiver for waiver in waivers if "steps" in waiver):
         own = as_list(waiver["steps"])
         added = [name for name in names if name not in own and _origin(name, roots) in own]
+        added += (
+            name
+            for name, sources in related.items()
+            if name not in {*own, *added} and any(_origin(str(one), sources) in sources for one in own)
+        )
         if waiver["check"] in WHOLE_RUN:
             added += (name for name in _preparations(steps, {*own, *added}) if name not in own)
         if added:

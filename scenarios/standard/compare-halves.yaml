@@ -1,0 +1,16 @@
+seatrial: 2
+name: compare-halves
+about: >-
+  Upgrade every other node and restart the others at the same moment, and measure both versions side by side.
+  Then force many reconnects and measure again, so that a leak per connection shows.
+network: network.yaml
+needs: [mixed_versions]
+limits: {lose_quorum: true}
+timeline:
+  - {upgrade: {to: last version}, role: alternate, name: upgrade}
+  - {at: upgrade, restart: {signal: term}, role: other_half, measure: 45s, name: restart-previous}
+  - for: 15s
+    cut: {between: [nodes, nodes], reject: true}
+    flap: {every: 3s, for: 1s}
+    measure: 30s
+    name: reconnects
