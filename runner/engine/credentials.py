@@ -16,7 +16,7 @@ from runner.networks.secret_fields import source_of
 from runner.networks.tls import TlsUnavailable, resolve_tls
 from runner.redaction import register
 from runner.scenario.model import Network, Observe, Scenario
-from runner.scenario.observers.observe import queries_of
+from runner.scenario.observers.observe import preset_calls, queries_of
 from runner.scenario.observers.observe_fields import HEADER_VALUE
 from runner.scenario.timeline.request_steps import step_queries
 
@@ -55,7 +55,9 @@ def preload(scenario: Scenario) -> list[str]:
     queries += [request.ask for workload in scenario.workload for request in workload.requests]
     step_requests = step_queries(scenario)
     problems = missing_variables(step_requests, "request")
-    queries += step_requests
+    own_calls = [call.request for call in scenario.network.calls]
+    problems += missing_variables(own_calls, "calls")
+    queries += [*step_requests, *own_calls, *(call.request for call in preset_calls(queries))]
     ready_checks = [group.ready for group in scenario.network.groups if group.ready]
     folder = Path(scenario.folder)
     tls_settings = [*(query.tls for query in queries), *(ready.tls for ready in ready_checks)]

@@ -184,11 +184,27 @@ class Observe:
     """Whether ``command`` keeps running, and reads ``params`` as a line for each poll."""
     protocol: Protocol | None = field(default=None, kw_only=True, compare=False, repr=False)
     """What the query's preset declares about the protocol."""
+    calls: tuple[Call, ...] = field(default=(), kw_only=True, compare=False, repr=False)
+    """The read calls of the query's preset. Only its first query has them."""
 
     @property
     def is_derived(self) -> bool:
         """Whether the facts are derived from other facts, without a request."""
         return not any((self.use, self.http, self.rpc, self.grpc, self.prometheus, self.command, self.log))
+
+
+@dataclass(frozen=True)
+class Call:
+    """A read request whose responses are compared between two versions. ``CallFields`` has the details."""
+
+    name: str
+    request: Observe
+    about: Literal["final", "node", "missing"] = "node"
+    take: Mapping[str, str] = field(default_factory=dict)
+    ignore: tuple[str, ...] = ()
+    groups: tuple[str, ...] = ()
+    options: Mapping[str, str] = field(default_factory=dict)
+    """Further fields of the agent's query: ``subscribe``, ``method`` and ``body``."""
 
 
 DEVNET_PORTS = {"p2p": 7000, "status": 7001}
@@ -393,6 +409,8 @@ class Network:
     """Whether the file allows a run to erase the data of an existing network, and to stop all its nodes."""
     operations: Mapping[str, Request] = field(default_factory=dict, kw_only=True)
     """The maintenance and membership operations by name."""
+    calls: tuple[Call, ...] = field(default=(), kw_only=True)
+    """The read calls of the network file, without those of presets."""
     has_quorum: bool = field(default=False, kw_only=True)
     """Whether ``quorum`` is declared by the network or a preset, rather than assumed."""
     recovery: Duration | None = field(default=None, kw_only=True)

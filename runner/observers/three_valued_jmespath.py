@@ -5,7 +5,8 @@ Two forms state what absence means and stay two-valued: a comparison with ``null
 
 from __future__ import annotations
 
-from base64 import b64decode
+from base64 import b64decode, b64encode
+from hashlib import sha256
 from typing import Any
 
 from jmespath.functions import Functions, signature
@@ -30,6 +31,28 @@ class _Functions(Functions):
             return b64decode(text, altchars="-_", validate=True).hex()
         except ValueError:
             return text
+
+    @signature({"types": ["string"]})
+    def _func_hex_to_base64(self, text: str) -> str | None:
+        data = _from_hex(text)
+        return None if data is None else b64encode(data).decode()
+
+    @signature({"types": ["string"]})
+    def _func_sha256(self, text: str) -> str | None:
+        """Hash hexadecimal bytes, such as a transaction that a block lists without its hash."""
+        data = _from_hex(text)
+        return None if data is None else sha256(data).hexdigest()
+
+    @signature({"types": ["string"]})
+    def _func_upper(self, text: str) -> str:
+        return text.upper()
+
+
+def _from_hex(text: str) -> bytes | None:
+    try:
+        return bytes.fromhex(text.removeprefix("0x"))
+    except ValueError:
+        return None
 
 
 _OPTIONS = Options(custom_functions=_Functions())

@@ -26,7 +26,7 @@ _REFERENCE = re.compile(
 _TOKEN = re.compile(f"{arithmetic.EXPRESSION}|{_REFERENCE.pattern}")
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
-    | {"find", "addresses", "data", "log", "send", "read", "cas", "genesis", "deploy"}
+    | {"find", "addresses", "data", "log", "send", "read", "cas", "genesis", "deploy", "calls"}
 )
 _VARIABLE_DECLARATIONS = (
     "network.participants",
@@ -41,6 +41,7 @@ _VARIABLE_DECLARATIONS = (
 _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""
 _REQUEST_TEXTS = frozenset({"http", "post", "params", "command", "env", "headers", "login", "token"})
+_CALL_ARGUMENTS = ("height", "key", "key_hex", "key_base64", "number")
 _LABELS = frozenset({"name", "about"})
 _UNSUBSTITUTED = frozenset({"parameters", "sweep"})
 
@@ -51,6 +52,10 @@ def _in_request(loc: Loc) -> bool:
     if len(loc) <= 3 or loc[3] not in _REQUEST_TEXTS:
         return False
     return (loc[0], loc[2]) == ("timeline", "request") or loc[:2] == ("network", "operations")
+
+
+def _in_call(loc: Loc) -> bool:
+    return loc[:2] == ("network", "calls")
 
 
 def _takes_facts(loc: Loc) -> bool:
@@ -68,7 +73,7 @@ def _is_request_setting(loc: Loc) -> bool:
 
 def is_payload(loc: Loc) -> bool:
     """Return whether ``loc`` is in a JSON payload, where numbers keep their type and null is valid."""
-    in_query = "observe" in loc or "workload" in loc[:1] or _in_request(loc)
+    in_query = "observe" in loc or "workload" in loc[:1] or _in_request(loc) or _in_call(loc)
     return in_query and not {"post", "params"}.isdisjoint(loc)
 
 
@@ -313,6 +318,7 @@ class Substitution:
         # ``$height`` and ``$fact.NAME`` are valid only in the queries of ``observe``.
         if (
             (name == "height" and "observe" in loc)
+            or (_in_call(loc) and (name in _CALL_ARGUMENTS or (name == "arg" and suffix)))
             or (name == "http_status" and "facts" in loc)
             or (name == "fact" and suffix and _takes_facts(loc))
         ):
@@ -424,10 +430,10 @@ def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside:
     text, such as ``run`` or ``env``.
     """
     text_keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
-    if loc[1:2] == ("operations",):
-        # In an admin operation, only its own ``command`` and ``env`` are text, and no key further down.
+    if loc[1:2] in (("operations",), ("calls",)):
+        # In an admin operation or a call, only its own command and ``env`` are text, no key further down.
         is_operation = len(loc) == 3  # ("network", "operations", name)
-        text_keys = frozenset({"command", "env"} if is_operation else ())
+        text_keys = frozenset({"command", "program", "env"} if is_operation else ())
     if is_payload(loc):  # numbers in a JSON payload keep their type
         return data
     if isinstance(data, dict):

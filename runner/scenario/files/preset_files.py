@@ -26,7 +26,19 @@ TEST_LEVELS = {
 }
 """The levels to which a preset can have been tested."""
 _KINDS = {"network": "observer preset", "workload": "workload preset"}
-_KEYS = ("about", "source", "tried", "ran_against", "observe", "protocol", "send", "find", "read", "register")
+_KEYS = (
+    "about",
+    "source",
+    "tried",
+    "ran_against",
+    "observe",
+    "calls",
+    "protocol",
+    "send",
+    "find",
+    "read",
+    "register",
+)
 
 
 def describe_testing(tried: str, ran_against: str) -> str:

@@ -71,7 +71,7 @@ def _mentioned_files(scenario: Scenario) -> tuple[dict[str, bool], set[str]]:
     mentions = _all_mentions(scenario)
     python_path = [path for keys, paths in mentions if keys[-1] == "PYTHONPATH" for path in paths]
     for keys, texts in mentions:
-        is_release = keys[0] == "network" and "observe" not in keys
+        is_release = keys[0] == "network" and not _is_query(keys)
         if is_release and not _is_supplied_locally(keys, scenario):
             continue  # the driver reports what runs in an existing network
         words = [word for text in texts for word in _expand_per_node(text, node_names)]
@@ -149,7 +149,11 @@ def _is_test_input(path: str, keys: tuple[str, ...]) -> bool:
         return False
     # Under ``observe``, only programs and gRPC descriptors are inputs. Any other file there is one that the
     # observer reads from a node, and so an output of the run.
-    return "observe" not in keys or keys[-1] == "descriptors" or is_program(path)
+    return not _is_query(keys) or keys[-1] == "descriptors" or is_program(path)
+
+
+def _is_query(keys: tuple[str, ...]) -> bool:
+    return "observe" in keys or keys[:2] == ("network", "calls")
 
 
 def shell_variables(scenario: Scenario) -> list[str]:

@@ -35,12 +35,15 @@ from runner.scenario.networks.node_variables import check_node_variables
 from runner.scenario.networks.participants import read_participants
 from runner.scenario.networks.setup_steps import read_setup
 from runner.scenario.networks.topology import read_topology
+from runner.scenario.observers.call_fields import read_calls
 from runner.scenario.observers.fact_types import types_of
 from runner.scenario.observers.layers import unit_conflicts
 from runner.scenario.observers.observe import (
     DEVNET,
     facts_of,
+    preset_calls,
     protocols_of,
+    queries_of,
     read_observe,
 )
 from runner.scenario.problems import (
@@ -59,6 +62,7 @@ NETWORK_KEYS = (
     "disposable",
     "setup",
     "observe",
+    "calls",
     "units",
     "genesis",
     "quorum",
@@ -164,6 +168,13 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     own = {"disposable": raw["disposable"]} if "disposable" in raw else {}
     ownership = validate_model(OwnershipFields, own, loc, context.report) or OwnershipFields()
     operations = read_operations(raw.get("operations"), (*loc, "operations"), context)
+    calls = read_calls(
+        raw.get("calls"),
+        (*loc, "calls"),
+        context,
+        inherited=preset_calls(_all_queries(observe or (), groups)),
+        groups=[group.name for group in members(groups)] if len(members(groups)) == len(groups) else None,
+    )
     _check_keys(raw, loc, driver or "", context)
     if group_model is not None:
         discovery.check_groups(groups, context)
@@ -190,6 +201,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             deploy=deploy,
             disposable=ownership.disposable,
             operations=operations,
+            calls=calls,
             has_quorum="quorum" in raw or preset_quorum is not None,
             recovery=standard.recovery,
             waive=tuple(standard.waive or ()),
@@ -256,6 +268,13 @@ def _check_whole_network(
         context.report.add((*loc, "nodes"), "no node has stake: give the voters a 'stake' above 0", key=True)
     if all_nodes_known:
         check_node_variables(network, groups, context)
+    for call in network.calls:
+        asked = [group for group in network.groups if group.name in call.groups or not call.groups]
+        queries = [query for group in asked for query in queries_of(network, group)]
+        has_port = call.request.ports or any(query.ports or query.use for query in queries)
+        if asked and not (has_port or call.request.command):
+            text = "the call needs 'ports', because no query has any: write, for example, {rpc: 26657}"
+            context.report.add((*loc, "calls", call.name), text)
     for text in unit_conflicts(network):
         context.report.add((*loc, "nodes"), text, key=True)
 

@@ -25,6 +25,7 @@ from runner.scenario.networks.gate_settings import GateSettings
 from runner.scenario.networks.groups import GroupFields
 from runner.scenario.networks.network import OwnershipFields
 from runner.scenario.networks.participants import ParticipantFields
+from runner.scenario.observers.call_fields import CallFields
 from runner.scenario.observers.observe import ObserveField
 from runner.scenario.reference.docstrings import field_descriptions
 from runner.scenario.workloads.workload_fields import WorkloadFields
@@ -68,6 +69,8 @@ class _Common(GateSettings, OwnershipFields, StandardFields):
     """Commands and file copies that prepare the nodes, such as key generation."""
     observe: ObserveField | None = None
     """Presets or queries that poll the nodes for facts."""
+    calls: dict[str, CallFields] | None = None
+    """Read requests by name. The standard gate compares the responses of the two versions."""
     units: dict[Annotated[str, Field(pattern=r"^[a-z][a-z_]+$")], DurationField] | None = None
     """Protocol time units for durations and start times, such as ``{epoch: 30s}``."""
     topology: TopologyShape | Topology | None = None

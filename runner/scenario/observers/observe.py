@@ -11,14 +11,14 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 from pydantic import BeforeValidator
 
 import runner.observers
 from faults.fields import Duration, as_list
+from runner.networks.description import Call
 from runner.networks.protocol import Protocol
-from runner.networks.secret_fields import SecretFields
 from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import points_of
 from runner.observers.json_path import QUERIED_HEIGHT
@@ -31,11 +31,15 @@ from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.files.preset_files import INSTALLED, PresetFile, is_external, read_external
 from runner.scenario.model import ForeignProgram, Group, Network, Observe
 from runner.scenario.observers import observe_fields
-from runner.scenario.observers.observe_fields import QUERY_KINDS, ObserveFields, check, check_headers
+from runner.scenario.observers.call_fields import read_calls
+from runner.scenario.observers.observe_fields import (
+    QUERY_KINDS,
+    ObserveFields,
+    check,
+    check_headers,
+    query_request,
+)
 from runner.scenario.problems import Loc, UnknownName, misspelt
-
-if TYPE_CHECKING:
-    from runner.scenario.workloads.workload_fields import RequestFields
 
 PRESETS = Path(runner.observers.__file__).parent / "presets"
 ObserveField = Annotated[
@@ -217,13 +221,7 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
     ``raw`` is the query as written in the document.
     """
     return replace(
-        request_of(fields),
-        command=tuple(fields.command or fields.program or ()),
-        persistent=fields.program is not None,
-        grpc=fields.grpc,
-        descriptors=fields.descriptors,
-        messages=fields.messages,
-        prometheus=fields.prometheus,
+        query_request(fields),
         log=None if fields.log is None else fields.log.replace("$$", "$"),  # "$$" is an escaped "$"
         # The declared facts, or else the log pattern's named groups; plus the peer lists and the node's ID.
         facts=(observe_fields.facts_of(fields, raw) or _log_facts(fields.log)) | _peer_facts(fields),
@@ -240,37 +238,6 @@ def _peer_facts(fields: ObserveFields) -> dict[str, str]:
     """Return a query's ``graphs`` and ``id`` as facts with reserved names."""
     lists = {list_fact(graph): path for graph, path in (fields.graphs or {}).items()}
     return lists | ({ID_FACT: fields.id} if fields.id else {})
-
-
-def request_of(fields: ObserveFields | RequestFields) -> Observe:
-    """Extract the request that an observer query or a workload sends to a node.
-
-    ``sent`` wraps the POST body in a tuple, so that a null body differs from no body.
-    """
-    login = fields.login.model_dump(exclude_none=True) if fields.login else None
-    token = fields.token.model_dump(exclude_none=True) if fields.token else None
-    return Observe(
-        http=fields.http,
-        sent=(fields.post,) if "post" in fields.model_fields_set else (),
-        rpc=fields.rpc,
-        params=[] if fields.params is None else fields.params,
-        command=tuple(fields.command or ()),
-        ports=fields.ports or {},
-        at_address=fields.on is not None,
-        headers=_plain_values(fields.headers),
-        env=_plain_values(fields.env),
-        tls=fields.tls,
-        login=login,
-        token=token,
-    )
-
-
-def _plain_values(fields: Mapping[str, str | SecretFields] | None) -> dict[str, Any]:
-    """Convert headers or environment variables to plain data; a secret becomes its source mapping."""
-    return {
-        name: value if isinstance(value, str) else value.model_dump(exclude_none=True)
-        for name, value in (fields or {}).items()
-    }
 
 
 def _log_facts(pattern: str | None) -> dict[str, str]:
@@ -295,7 +262,7 @@ def _read_preset_item(
     if fields.http and not any(query.http or query.rpc or query.prometheus for query in queries):
         text = f"preset '{use}' takes no URL path: remove 'http', or add your own query as another list item"
         context.report.add((*loc, "http"), text, key=True)
-    for query in queries:
+    for query in (*queries, *(call.request for call in preset_calls(queries))):
         if query.command:
             _record_program(query, loc, context)
     context.withdrawn_facts |= WITHDRAWN_FACTS.get(use, {})
@@ -339,8 +306,14 @@ def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...]
 
 def apply_overrides(query: Observe, preset_queries: Collection[Observe], overrides: Observe) -> Observe:
     """Return one query of a preset with the scenario's overrides, such as ports and credentials."""
+    for_calls = replace(overrides, timeout=None)  # a poll's timeout is too short for a subscription
+    calls = tuple(
+        replace(call, request=apply_overrides(call.request, [*preset_queries, call.request], for_calls))
+        for call in query.calls
+    )
     return replace(
         query,
+        calls=calls,
         http=_under(overrides.http, query.http) if query.http or query.rpc else None,
         prometheus=query.prometheus and _under(overrides.http, query.prometheus),
         ports=dict(_overridden_ports(query, preset_queries, overrides.ports)),
@@ -425,7 +398,39 @@ def parse_preset(file: PresetFile) -> Preset | None:
             Protocol, file.data["protocol"], ("protocol",), file.report, what="'protocol'"
         )
         queries = tuple(replace(query, protocol=protocol) for query in queries)
+    inherited = preset_calls(queries)
+    own = read_calls(file.data.get("calls"), ("calls",), file.context, inherited=inherited, groups=None)
+    calls = {call.name: call for call in (*inherited, *(connected(call, queries) for call in own))}
+    queries = tuple(
+        replace(query, calls=() if index else tuple(calls.values())) for index, query in enumerate(queries)
+    )
     return Preset(file.name, file.about, file.source, file.tried, queries, file.text, file.ran_against)
+
+
+def preset_calls(queries: Iterable[Observe]) -> list[Call]:
+    """Return the read calls of the presets that the queries are from."""
+    return [call for query in queries for call in query.calls]
+
+
+def connected(call: Call, queries: Iterable[Observe]) -> Call:
+    """Give a call without ``ports`` the connection settings of the first query that has a port."""
+    own = call.request
+    first = next((query for query in queries if query.ports), None)
+    if own.ports or own.command or first is None:
+        return call
+    has_credentials = own.login or own.token
+    request = replace(
+        own,
+        http=own.http or (first.http if own.rpc and first.rpc else None),
+        ports=first.ports,
+        at_address=own.at_address or first.at_address,
+        headers={**first.headers, **own.headers},
+        tls=own.tls or first.tls,
+        descriptors=own.descriptors or first.descriptors,
+        login=own.login if has_credentials else first.login,
+        token=own.token if has_credentials else first.token,
+    )
+    return replace(call, request=request)
 
 
 def all_presets() -> dict[str, Preset]:

@@ -8,12 +8,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping
-from typing import Annotated, Any, ClassVar, Literal, Protocol
+from dataclasses import replace
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, Protocol
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError, WrapValidator, model_validator
 
 from faults.fields import Duration, DurationField, Values, as_list, format_value, problem
-from runner.networks.description import Argument, FactName, PortField
+from runner.networks.description import Argument, FactName, Observe, PortField
 from runner.networks.secret_fields import SecretFields
 from runner.networks.tls import TlsField
 from runner.observers.facts import points_of
@@ -23,6 +24,9 @@ from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.observers.prometheus import InvalidSelector, parse_selector
 from runner.scenario.document.parse_context import Context
 from runner.scenario.problems import Loc
+
+if TYPE_CHECKING:
+    from runner.scenario.workloads.workload_fields import RequestFields
 
 QUERY_KINDS = ("rpc", "grpc", "prometheus", "command", "program", "log", "http")
 """Query kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
@@ -105,7 +109,8 @@ def _single_error(value: Any, read: Callable[[Any], Any]) -> Any:
         ) from None
 
 
-def _check_timeout(timeout: Duration) -> Duration:
+def check_timeout(timeout: Duration) -> Duration:
+    """Return a valid response timeout. Raises ValueError."""
     if not timeout.is_protocol and not MIN_TIMEOUT_S <= timeout.seconds() <= MAX_TIMEOUT_S:
         raise ValueError(f"invalid timeout {timeout.seconds():g}s: expected 10ms to {MAX_TIMEOUT_S:g}s")
     return timeout
@@ -229,7 +234,7 @@ class ObserveFields(Values):
     """Path of the node's own ID, as it appears in the peer lists of other nodes."""
     every: DurationField | None = None
     """Polling interval, from 10ms to 1h. Default: ``500ms``."""
-    timeout: Annotated[DurationField, AfterValidator(_check_timeout)] | None = None
+    timeout: Annotated[DurationField, AfterValidator(check_timeout)] | None = None
     """Response timeout, at most 60s. A slow response counts as observed when its request was sent. An
     oversized response, status 429 or the timeout of a command or program makes the facts unknown, but the
     node does not count as unresponsive. Default: ``1s``, or ``3s`` for a command or program.
@@ -281,6 +286,50 @@ def facts_of(fields: ObserveFields, raw: Mapping[str, Any]) -> dict[str, Any]:
     return {name: raw["facts"][name] for name in fields.facts or {}} if "facts" in raw else {}
 
 
+def request_of(fields: ObserveFields | RequestFields) -> Observe:
+    """Extract the request that an observer query or a workload sends to a node.
+
+    ``sent`` wraps the POST body in a tuple, so that a null body differs from no body.
+    """
+    login = fields.login.model_dump(exclude_none=True) if fields.login else None
+    token = fields.token.model_dump(exclude_none=True) if fields.token else None
+    return Observe(
+        http=fields.http,
+        sent=(fields.post,) if "post" in fields.model_fields_set else (),
+        rpc=fields.rpc,
+        params=[] if fields.params is None else fields.params,
+        command=tuple(fields.command or ()),
+        ports=fields.ports or {},
+        at_address=fields.on is not None,
+        headers=_plain_values(fields.headers),
+        env=_plain_values(fields.env),
+        tls=fields.tls,
+        login=login,
+        token=token,
+    )
+
+
+def query_request(fields: ObserveFields) -> Observe:
+    """Extract the request of a query or a call, which has more kinds than that of a workload."""
+    return replace(
+        request_of(fields),
+        command=tuple(fields.command or fields.program or ()),
+        persistent=fields.program is not None,
+        grpc=fields.grpc,
+        descriptors=fields.descriptors,
+        messages=fields.messages,
+        prometheus=fields.prometheus,
+    )
+
+
+def _plain_values(fields: Mapping[str, str | SecretFields] | None) -> dict[str, Any]:
+    """Convert headers or environment variables to plain data; a secret becomes its source mapping."""
+    return {
+        name: value if isinstance(value, str) else value.model_dump(exclude_none=True)
+        for name, value in (fields or {}).items()
+    }
+
+
 def check(
     fields: ObserveFields,
     kind: str,
@@ -304,7 +353,7 @@ def check(
         context.report.add((*loc, *keys), message, key=key)
 
     remedy = "make 'observe' a list of two items" if needs_facts else "make two steps"
-    _check_keys_for_kind(raw, kind, report, split_remedy=remedy)
+    check_request(fields, kind, raw, loc, context, split_remedy=remedy)
     _check_graphs(fields, kind, report)
     # A log query's facts come from its pattern instead.
     if kind != "log" and (*loc, "facts") not in context.report.dropped:
@@ -321,8 +370,6 @@ def check(
         _check_pattern(fields.log or "", report)
     if any(QUERIED_HEIGHT in argument for argument in fields.program or ()):
         report(f"a 'program' starts only once: move '{QUERIED_HEIGHT}' to 'params'", "program")
-    if kind == "grpc":
-        _check_grpc(fields, report)
     if kind == "prometheus":
         _check_series(fields.facts or {}, report)
     if (*loc, "facts") not in context.report.dropped:
@@ -336,6 +383,19 @@ def check(
     for name in fields.thousands or ():
         if name not in (fields.facts or ()) and f"(?P<{name}>" not in (fields.log or ""):
             report(f"'{name}' is not a fact of this query: list the facts that have separators", "thousands")
+
+
+def check_request(
+    fields: ObserveFields, kind: str, raw: Mapping[str, Any], loc: Loc, context: Context, *, split_remedy: str
+) -> None:
+    """Check the keys that describe the request of a query or a call. The arguments are those of ``check``."""
+
+    def report(message: str, *keys: str, key: bool = True) -> None:
+        context.report.add((*loc, *keys), message, key=key)
+
+    _check_keys_for_kind(raw, kind, report, split_remedy=split_remedy)
+    if kind == "grpc":
+        _check_grpc(fields, report)
     check_headers(fields, report)
 
 

@@ -56,6 +56,7 @@ from runner.scenario.networks.gate_settings import PlannedHalt
 from runner.scenario.networks.groups import GroupFields
 from runner.scenario.networks.network_fields import DISCOVERED_GROUPS, NetworkFields
 from runner.scenario.networks.participants import ParticipantFields
+from runner.scenario.observers.call_fields import CallFields
 from runner.scenario.observers.observe import all_presets, facts_of, preset, presets
 from runner.scenario.observers.observe_fields import FactFields, ObserveFields
 from runner.scenario.portable.fields import Pace, PortableStepFields
@@ -77,6 +78,7 @@ from runner.scenario.workloads.workload_fields import (
 _ALL: Mapping[str, type[BaseModel]] = {
     "abort": Abort,
     "agent": Agent,
+    "calls": CallFields,
     "chaostoolkit": ToolkitFields,
     "consul": ConsulService,
     "deploy": Deploy,

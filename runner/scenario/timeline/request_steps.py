@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
 from typing import Any
 
 from faults.fields import NAME, Duration
@@ -12,8 +11,7 @@ from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.model import ForeignProgram, Observe, Scenario
-from runner.scenario.observers.observe import request_of
-from runner.scenario.observers.observe_fields import QUERY_KINDS, ObserveFields, check
+from runner.scenario.observers.observe_fields import QUERY_KINDS, ObserveFields, check, query_request
 from runner.scenario.problems import Loc, unknown_name
 
 
@@ -153,7 +151,4 @@ def step_queries(scenario: Scenario) -> list[Observe]:
 
 def query_of(request: Request) -> Observe:
     """Convert a validated request to a query without facts."""
-    fields = ObserveFields.model_validate(request.query)
-    return replace(
-        request_of(fields), grpc=fields.grpc, descriptors=fields.descriptors, messages=fields.messages
-    )
+    return query_request(ObserveFields.model_validate(request.query))

@@ -20,8 +20,8 @@ from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import validate_model
 from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.files.preset_files import INSTALLED, PresetFile, is_external, read_external
-from runner.scenario.observers.observe import apply_overrides, request_of
-from runner.scenario.observers.observe_fields import check_headers
+from runner.scenario.observers.observe import apply_overrides
+from runner.scenario.observers.observe_fields import check_headers, request_of
 from runner.scenario.problems import Loc, UnknownName
 from runner.scenario.workloads.workload_fields import (
     CasFields,

@@ -7,8 +7,7 @@ from typing import Any
 
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import ForeignProgram
-from runner.scenario.observers.observe import request_of
-from runner.scenario.observers.observe_fields import check_headers
+from runner.scenario.observers.observe_fields import check_headers, request_of
 from runner.scenario.problems import Loc
 from runner.scenario.workloads.workload_fields import LookupFields, ReadFields, RequestFields, json_path
 from runner.workload.config import RequestTemplate
