@@ -14,6 +14,7 @@ from runner.evidence.findings.finding import Answer
 from runner.evidence.findings.logic import SEVERITY
 from runner.evidence.observed.block_interval import Interval
 from runner.evidence.observed.snapshot import Snapshot
+from runner.judge.comparison.compare import compare
 from runner.judge.excuses import doubts, forced_stops
 from runner.judge.excuses.host_stalls import HostStalls
 from runner.judge.excuses.run_excuses import RunExcuses
@@ -248,6 +249,7 @@ def judge(
         node_count=sum(not node.helper for node in index.nodes),
         duration_s=index.observed_until,
         caveats=tuple(caveats(index, expectations)) if verdict == "held" else (),
+        comparison=compare(scenario, index, islice(journal, event_count)) if stages and not only else None,
     )
 
 

@@ -13,6 +13,10 @@ Status = Literal["different", "suspected", "accepted", "listed", "same", "not co
 """``different`` refuses a release, and ``suspected`` needs another trial. The others prevent no launch."""
 
 
+FACTOR = 1.5
+"""How many times as bad a measure must be to count as a difference."""
+
+
 @dataclass(frozen=True)
 class Measure:
     """A quantity that is compared. ``title`` names it for people, and ``unit`` is that of its values."""
@@ -20,28 +24,34 @@ class Measure:
     kind: Kind
     title: str
     unit: str
+    floor: float
+    """The smallest excess that matters. A trial raises it to the noise that it has measured."""
+    least: float | None = None
+    """Smaller values count as this in a ratio. None if the measure is usually 0, and judged by its excess."""
+    is_local: bool = False
+    """Whether it depends on the node alone, so that nodes side by side show it better than periods do."""
 
 
 MEASURES: Mapping[str, Measure] = {
-    "block_time": Measure("pace", "block time", "s"),
-    "finality_lag": Measure("pace", "finality lag", "blocks"),
-    "latency": Measure("service", "latency", "ms"),
-    "tail_latency": Measure("service", "tail latency", "ms"),
-    "failed_writes": Measure("service", "failed writes", "%"),
-    "never_included": Measure("service", "writes never included", "%"),
-    "cpu": Measure("cost", "CPU", "% of a core"),
-    "traffic": Measure("cost", "traffic", "kB/s"),
-    "disk_growth": Measure("cost", "disk growth", "kB/s"),
-    "disk_writes": Measure("cost", "disk writes", "kB/s"),
-    "log": Measure("cost", "log", "kB/s"),
-    "memory": Measure("cost", "memory", "MB"),
-    "open_files": Measure("cost", "open files", "files"),
-    "threads": Measure("cost", "threads", "threads"),
-    "restart_time": Measure("cost", "restart time", "s"),
-    "memory_leak": Measure("leak", "memory growth", "MB/min"),
-    "file_leak": Measure("leak", "growth of open files", "files/min"),
-    "thread_leak": Measure("leak", "growth of threads", "threads/min"),
-    "lost_peers": Measure("peers", "peers not regained", "peers"),
+    "block_time": Measure("pace", "block time", "s", 0.05, 0.001),
+    "finality_lag": Measure("pace", "finality lag", "blocks", 2, 1),
+    "latency": Measure("service", "latency", "ms", 3, 0.5),
+    "tail_latency": Measure("service", "tail latency", "ms", 50, 5),
+    "failed_writes": Measure("service", "failed writes", "%", 1),
+    "never_included": Measure("service", "writes never included", "%", 1),
+    "cpu": Measure("cost", "CPU", "% of a core", 1.5, 0.2),
+    "traffic": Measure("cost", "traffic", "kB/s", 2, 0.1),
+    "disk_growth": Measure("cost", "disk growth", "kB/s", 3, 0.5),
+    "disk_writes": Measure("cost", "disk writes", "kB/s", 20, 2),
+    "log": Measure("cost", "log", "kB/s", 0.2, 0.02),
+    "memory": Measure("cost", "memory", "MB", 10, 1, is_local=True),
+    "open_files": Measure("cost", "open files", "files", 12, 1, is_local=True),
+    "threads": Measure("cost", "threads", "threads", 10, 1, is_local=True),
+    "restart_time": Measure("cost", "restart time", "s", 2, 0.5, is_local=True),
+    "memory_leak": Measure("leak", "memory growth", "MB/min", 3, is_local=True),
+    "file_leak": Measure("leak", "growth of open files", "files/min", 4, is_local=True),
+    "thread_leak": Measure("leak", "growth of threads", "threads/min", 5, is_local=True),
+    "lost_peers": Measure("peers", "peers not regained", "peers", 1),
 }
 """By the name that a waiver gives. More is worse in all of them."""
 ANSWER, ERROR_LINE, METRIC = "answer", "error_line", "metric"
@@ -119,9 +129,9 @@ class Comparison:
     candidate: float | None = None
     unit: str = ""
     ratio: float | None = None
-    """Candidate ÷ previous; None if the previous value is about 0, or the measure is judged by its excess."""
+    """Candidate ÷ previous; None if the measure is judged by its excess."""
     ratio_range: tuple[float, float] | None = None
-    """The lowest and highest ratio that any node and trial gave."""
+    """The lowest and highest ratio that the nodes of any trial gave, without the outer quarters."""
     size: float | None = None
     """What a waiver must accept: the ``ratio``, or else the excess in ``unit``. None for a ``Change``."""
     fields: tuple[str, ...] = ()

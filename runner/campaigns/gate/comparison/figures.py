@@ -1,0 +1,116 @@
+"""Pools the figures that several trials have for one measure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from statistics import median
+from typing import NamedTuple
+
+from runner.campaigns.gate.comparison.votes import Vote, conclude
+from runner.records.comparison import FACTOR, MEASURES, Comparison, Design, Figure, Measure, Status
+
+WARM_UP_SHARE = 0.25
+"""A leak must exceed the previous version's own growth by this fraction."""
+TOO_NOISY = 3.0
+"""A measure counts as not compared if noise would have hidden this ratio, and this many times its floor."""
+
+
+class Reading(NamedTuple):
+    """A figure, with the trial that it comes from."""
+
+    run: str
+    design: Design
+    figure: Figure
+
+    @property
+    def medians(self) -> tuple[float, float]:
+        """The typical node's value with the previous version, and with the candidate."""
+        return median(self.figure.previous), median(self.figure.candidate)
+
+
+def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> Comparison:
+    """Return what the readings of one measure and group show. ``trials`` counts those of each design."""
+    name, of = readings[0].figure.measure, readings[0].figure.of
+    measure = MEASURES[name]
+    votes: dict[Design, list[Vote]] = {}
+    for reading in readings:
+        votes.setdefault(reading.design, []).append(vote(reading))
+    if measure.is_local and set(votes.get("halves", ["yes"])) == {"no"}:
+        votes.pop("periods", None)
+    status, repeat = conclude(votes, trials)
+    # A difference is sized by the trials that can see it, and not diluted by the other design.
+    shown = [one for one in readings if one.design in votes and (vote(one) == "no") == (status == "same")]
+    if status == "same":
+        shown = [one for one in shown if not _is_too_noisy(one, measure)] or shown
+    previous, candidate = (median(values) for values in zip(*(one.medians for one in shown), strict=True))
+    ratios = [_ratio(*one.medians, measure) for one in shown] if measure.least else []
+    text = _text(status, shown, previous, candidate, measure)
+    if status == "same" and _is_too_noisy(shown[0], measure):
+        status = "not compared"
+        floor = min(one.figure.floor for one in shown)
+        text = f"too noisy to show an excess under {_number(floor)} {measure.unit}"
+    bounds = [bound for one in shown for bound in _ratio_bounds(one, measure)] if ratios else []
+    return Comparison(
+        measure.kind,
+        name,
+        of,
+        status,
+        measure.title,
+        text,
+        previous=round(previous, 3),
+        candidate=round(candidate, 3),
+        unit=measure.unit,
+        ratio=round(median(ratios), 3) if ratios else None,
+        ratio_range=(round(min(bounds), 3), round(max(bounds), 3)) if bounds else None,
+        size=round(median(ratios) if ratios else candidate - previous, 3),
+        trials=tuple(dict.fromkeys(one.run for one in readings)),
+        repeat=repeat,
+    )
+
+
+def vote(reading: Reading) -> Vote:
+    """Return whether one trial shows the candidate to be worse."""
+    figure, (previous, candidate) = reading.figure, reading.medians
+    measure = MEASURES[figure.measure]
+    needed = (WARM_UP_SHARE if measure.kind == "leak" else FACTOR - 1) * previous
+    if candidate - previous < max(figure.floor, needed):
+        return "no"
+    # The previous version's nodes show the noise. In periods, the same nodes run both versions.
+    overlaps = reading.design == "halves" and _middle(figure.candidate)[0] <= _middle(figure.previous)[1]
+    return "doubtful" if figure.doubt or overlaps else "yes"
+
+
+def _middle(values: Sequence[float]) -> tuple[float, float]:
+    """Return the lowest and highest value, without the outer quarters of five or more."""
+    ordered, outer = sorted(values), (len(values) - 1) // 4
+    return ordered[outer], ordered[-1 - outer]
+
+
+def _ratio(previous: float, candidate: float, measure: Measure) -> float:
+    least = measure.least or 0.0
+    return max(candidate, least) / max(previous, least)
+
+
+def _ratio_bounds(reading: Reading, measure: Measure) -> tuple[float, float]:
+    (old_low, old_high), (new_low, new_high) = map(
+        _middle, (reading.figure.previous, reading.figure.candidate)
+    )
+    return _ratio(old_high, new_low, measure), _ratio(old_low, new_high, measure)
+
+
+def _is_too_noisy(reading: Reading, measure: Measure) -> bool:
+    hidden = reading.medians[0] + reading.figure.floor
+    return bool(measure.least) and hidden > TOO_NOISY * (reading.medians[0] + measure.floor)
+
+
+def _text(
+    status: Status, shown: Sequence[Reading], previous: float, candidate: float, measure: Measure
+) -> str:
+    unit = measure.unit if measure.unit.startswith("%") else f" {measure.unit}"
+    text = f"{_number(candidate)}{unit}, against {_number(previous)}"
+    doubt = next((one.figure.doubt for one in shown if one.figure.doubt), "")
+    return f"{text}; but {doubt}" if status == "suspected" and doubt else text
+
+
+def _number(value: float) -> str:
+    return f"{value:.0f}" if abs(value) >= 10 else f"{round(value, 2) + 0.0:.2g}"

@@ -1,0 +1,109 @@
+"""What each version's nodes use, whether that keeps growing, and how long they take to start."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from statistics import median
+
+from runner.judge.comparison.pace import blocks_of
+from runner.judge.comparison.readings import Readings, rate, values
+from runner.judge.comparison.sides import Outcome, Pair, Side, groups
+from runner.judge.comparison.trial import ComparedTrial
+from runner.records.comparison import MEASURES, Examined
+
+RATES = {
+    "cpu": ("cpu_time", 100.0),
+    "traffic": ("bytes_sent", 1e-3),
+    "disk_growth": ("disk_usage", 1e-3),
+    "disk_writes": ("disk_written", 1e-3),
+    "log": ("log_size", 1e-3),
+}
+"""Measure → its fact, and the factor that gives the measure's unit."""
+LEVELS = {
+    "memory": ("memory", 1e-6, "memory_leak"),
+    "open_files": ("open_files", 1.0, "file_leak"),
+    "threads": ("threads", 1.0, "thread_leak"),
+}
+"""The same, with the measure of its growth."""
+LEADER = "leader"
+_UNSEEN = "Seatrial cannot measure it at these nodes"
+_HALT = "after a planned halt, the two versions' processes differ in age"
+
+
+def costs(trial: ComparedTrial, readings: Readings) -> Iterator[Outcome]:
+    """Yield the figures of each group. A leader does more work, so it is compared only with a leader."""
+    for group in groups(trial):
+        sides = group.previous, group.candidate
+        followers = Pair(group.of, *map(readings.followers, sides))
+        leaders = Pair(f"{group.of} {LEADER}".strip(), *map(readings.leaders, sides))
+        is_single = len(group.previous.nodes) == 1 and trial.design == "periods"
+        if is_single:
+            followers = group
+        elif trial.design == "periods" and leaders.previous.nodes and leaders.candidate.nodes:
+            yield from _rates(trial, readings, leaders)
+        if followers.previous.nodes and followers.candidate.nodes:
+            yield from _rates(trial, readings, followers)
+            yield from _levels(trial, readings, followers, has_leaks=is_single or trial.design == "halves")
+        if group.previous.periods[0].step:
+            yield group.figure("restart_time", partial(_start_s, trial), "no start was seen")
+        else:
+            yield Examined("restart_time", group.of, problem="the previous version is not restarted")
+
+
+def _rates(trial: ComparedTrial, readings: Readings, pair: Pair) -> Iterator[Outcome]:
+    before, after = (blocks_of(trial, readings, side) for side in (pair.previous, pair.candidate))
+    # A faster chain may cost more per second. A slower one is a difference in pace, not in each cost too.
+    per_block = 1.0
+    if before.interval_s and after.interval_s and not before.is_random:
+        per_block = min(1.0, after.interval_s / before.interval_s)
+
+    def typical(fact: str, scale: float, node: str, side: Side) -> float | None:
+        known = [
+            one for span in side.slices if (one := rate(readings.measured(fact, node), span)) is not None
+        ]
+        factor = scale * (per_block if side is pair.candidate else 1.0)
+        return max(0.0, median(known)) * factor if 2 * len(known) > len(side.slices) else None
+
+    for measure, (fact, scale) in RATES.items():
+        yield pair.figure(measure, partial(typical, fact, scale), _UNSEEN)
+
+
+def _levels(trial: ComparedTrial, readings: Readings, pair: Pair, *, has_leaks: bool) -> Iterator[Outcome]:
+    """Compare the lowest values, because garbage and passing connections make the others spike."""
+
+    def lows(fact: str, scale: float, node: str, side: Side) -> list[tuple[float, float]]:
+        found = (
+            (span, min(values(readings.measured(fact, node), span), default=None)) for span in side.slices
+        )
+        return [(span[0], low * scale) for span, low in found if low is not None]
+
+    def level(fact: str, scale: float, node: str, side: Side) -> float | None:
+        return own[-1][1] if (own := lows(fact, scale, node, side)) else None
+
+    def growth(fact: str, scale: float, node: str, side: Side) -> float | None:
+        if len(own := lows(fact, scale, node, side)) < len(side.slices):
+            return None
+        end, last = own[-1]
+        whole, late = (60 * (last - low) / (end - start) for start, low in (own[0], own[len(own) // 2 - 1]))
+        return min(whole, 2 * late)  # a warm-up fades
+
+    for measure, (fact, scale, leak) in LEVELS.items():
+        if not pair.previous.periods[0].step:
+            yield from (Examined(name, pair.of, problem=_HALT) for name in (measure, leak))
+            continue
+        yield pair.figure(measure, partial(level, fact, scale), _UNSEEN)
+        if has_leaks:
+            minutes = (pair.candidate.slices[-1][0] - pair.candidate.slices[0][0]) / 60
+            floor = MEASURES[leak].floor / min(1.0, minutes)  # at least the growth of a whole minute
+            yield pair.figure(leak, partial(growth, fact, scale), _UNSEEN, floor)
+        else:
+            yield Examined(leak, pair.of, problem="no trial ran both versions side by side")
+
+
+def _start_s(trial: ComparedTrial, node: str, side: Side) -> float | None:
+    """Return how long a node took to respond and be ready, at its last start before the periods."""
+    starts = [one for one in trial.index.states.starts(node) if one.began < side.periods[0].since]
+    if not starts or (ready := max(starts[-1].responded, starts[-1].ready)) > side.periods[0].until:
+        return None
+    return ready - starts[-1].began
