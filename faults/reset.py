@@ -24,6 +24,11 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
     of the smaller set lose their connections one after another.
     """
 
+    optional: bool = False
+    """Whether a trial with other faults can hold although this one is unverified, as when there is no TCP
+    connection, or the host cannot reset any. If no occurrence is verified, the verdict lists the step as not
+    checked."""
+
     @model_validator(mode="after")
     def _one_form(self) -> Reset:
         check_sets(self)
@@ -66,6 +71,10 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
     def claims(self) -> frozenset[str]:
         """Require evidence that the connections were destroyed."""
         return frozenset({"reset"})
+
+    def must_trigger(self) -> bool:
+        """Return False if the fault is ``optional``."""
+        return not self.optional
 
 
 def _block_pairs(nonempty: Sequence[int], *, has_shared_pair: bool) -> list[tuple[int, int]]:

@@ -22,16 +22,25 @@ def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[
         name: proof
         for name, proof in proofs.items()
         if not (proof.occurrence.kind in kinds or proof.occurrence.step in steps)
-        or proof.effective is not None
-        or (proof.evidence and proof.occurrence.kind not in _REPORT_MISSES)
-        or not proof.healed
+        or _may_have_acted(proof, is_declared=proof.occurrence.step in steps)
     }
     return required or proofs
 
 
+def _may_have_acted(proof: Proof, *, is_declared: bool) -> bool:
+    if is_declared and proof.occurrence.kind == "reset":  # it leaves nothing to heal
+        return proof.effective is True
+    has_evidence = bool(proof.evidence) and proof.occurrence.kind not in _REPORT_MISSES
+    return proof.effective is not None or has_evidence or not proof.healed
+
+
 def untriggered(proofs: Mapping[str, Proof], required: Container[str]) -> Iterator[NotChecked]:
     """Yield the faults that ``required_proofs`` has left out, because they may have tested nothing."""
+    # Nodes that wait before they redial have no connection to lose in most resets of a series.
+    covered = {one.occurrence.step for name, one in proofs.items() if name in required}
     for name, proof in proofs.items():
-        if name not in required:
+        is_reset = proof.occurrence.kind == "reset"
+        if name not in required and not (is_reset and proof.occurrence.step in covered):
+            covered.add(proof.occurrence.step)
             reason = proof.reason.removesuffix(TRIGGER_ADVICE)
             yield NotChecked(proof.occurrence.kind, f"'{name}' is unverified: {reason}", "left_out")

@@ -9,8 +9,7 @@ limits: {lose_quorum: true}
 timeline:
   - {upgrade: {to: last version}, role: alternate, name: upgrade}
   - {at: upgrade, restart: {signal: term}, role: other_half, measure: 45s, name: restart-previous}
-  - for: 15s
-    cut: {between: [nodes, nodes], reject: true}
-    flap: {every: 3s, for: 1s}
+  - reset: {between: [nodes, nodes], optional: true}
+    repeat: {times: 12, every: 1.25s}
     measure: 30s
     name: reconnects

@@ -164,7 +164,8 @@ def last_fault_end_s(plan: Plan) -> float | None:
 
 
 def _fault_requirements(fault: Fault) -> Iterator[str]:
-    yield from (requirement for claim, requirement in REQUIREMENT_BY_CLAIM.items() if claim in fault.claims())
+    claims = fault.claims() if fault.must_trigger() else fault.claims() - {"reset"}
+    yield from (requirement for claim, requirement in REQUIREMENT_BY_CLAIM.items() if claim in claims)
     yield from fault.host_requirements()
 
 

@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
+from faults.conditions.rejections import Rejection
 from faults.fields import as_list
+from runner.networks.drivers import unsupported_conditions
 from runner.records.comparison import Design
 from runner.scenario.portable.raw_steps import (
     MEASURE,
@@ -26,7 +28,7 @@ RESTART, PARTITION = "restart", "partition"
 _HALVES = (["alternate"], ["other_half"])
 _DISCONNECTIONS: Mapping[str, Collection[str]] = {
     PARTITION: ("isolate-each-group", "partition-f"),
-    "cut": ("isolate-each-group", "partition-f", "partition-halves", "partition-thirds", "mixed-partition"),
+    "reset": ("isolate-each-group", "partition-f", "partition-halves", "partition-thirds", "mixed-partition"),
 }
 """A kind of fault → the standard scenarios that a network must be able to run in order to meet it."""
 
@@ -50,13 +52,13 @@ def like_upgrade(targets: Mapping[str, Any], traits: Traits) -> dict[str, Any]:
 def adapted(
     written: Sequence[RawStep], traits: Traits, skips: Collection[str], notes: list[str]
 ) -> list[RawStep]:
-    """Return the steps with restarts like the upgrade, and without faults of the scenarios in ``skips``."""
+    """Return the steps with restarts like the upgrade, and without the faults that the network ``skips``."""
     upgraded = [node for group in traits.versioned for node in group.members] or [*traits.last_versions]
     steps: list[RawStep] = []
     for step in written:
         kind, fault = kind_of(step), fault_of(step)
-        if steps and (skipped := [name for name in _DISCONNECTIONS.get(kind, ()) if name in skips]):
-            notes.append(f"the step {step.get('name', kind)} is left out: the network skips {skipped[0]}")
+        if steps and (obstacle := _obstacle(step, traits, skips)):
+            notes.append(f"the step {step.get('name', kind)} is left out: {obstacle}")
             steps[-1] = with_measure_of(steps[-1], step)
         elif kind == RESTART and fault.get("signal") == "term":
             targets = {} if "role" in step or "of" in fault else {"of": upgraded}
@@ -67,6 +69,13 @@ def adapted(
         else:
             steps.append(step)
     return steps
+
+
+def _obstacle(step: RawStep, traits: Traits, skips: Collection[str]) -> str:
+    if fault_of(step).get("reject") and any(unsupported_conditions(traits.network, Rejection())):
+        return "the network's driver cannot reject packets"
+    skipped = (name for name in _DISCONNECTIONS.get(kind_of(step), ()) if name in skips)
+    return next((f"the network skips {name}" for name in skipped), "")
 
 
 def _at_candidate(side: Any, traits: Traits) -> Any:
