@@ -80,6 +80,8 @@ class RunningWorkload:
     """The workload's IDs at the agents: its name, plus one ID per hand-over."""
     acked: dict[str, list[str]] = field(default_factory=dict)
     """Node → the numbers that it acknowledged, as ranges."""
+    undecided: dict[str, list[str]] = field(default_factory=dict)
+    """Node → the numbers that it accepted without an acknowledgement, or whose outcome is unknown."""
     headers: dict[str, Any] = field(default_factory=dict)
     """Node → the HTTP headers in use."""
     read_at: tuple[str, ...] = ()

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from faults.agent.workload.key_read_back import MANY_KEYS_S, OPTIONAL_S
+from faults.agent.workload.number_ranges import format_ranges
 from faults.fault import Pool
 from faults.fields import Targets
 from faults.select import select
@@ -33,7 +34,7 @@ from runner.records.events.workloads import HostClock, LoadControlEvent, SoughtE
 from runner.records.events.writing import emit, emit_raw
 from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import Scenario
-from runner.workload.bitset import complement, parse_ranges
+from runner.workload.bitset import Bitset, complement, parse_ranges
 from runner.workload.config import Workload
 
 START_DELAY_S = 0.3
@@ -354,6 +355,8 @@ class WorkloadController:
                 workload.acked.setdefault(node, []).append(update["acked"])
                 if is_split and (workload.read_at or needs_keys):
                     self._unrelayed_acks.setdefault(workload.load.name, {})[node] = update["acked"]
+            undecided = [*update.get("unknown", {}).values(), update.get("causes", {}).get("accepted")]
+            workload.undecided.setdefault(node, []).extend(filter(None, undecided))
             refusal_reasons = update.get("refused") or {}
             if not self._stopped and any(reason in AUTH_FAILURES for reason in refusal_reasons):
                 self._refused.add(node)
@@ -438,7 +441,8 @@ class WorkloadController:
 
         The agents' ``unload`` request stops the streams. Their ``seek`` request searches for the acknowledged
         writes with the workload's ``find`` query: in blocks read by height, or else key by key. A lookup
-        that counts copies also gets the unacknowledged writes, which may be absent but not duplicated.
+        by key also gets the writes that may or may not have taken effect. One that counts copies gets all
+        unacknowledged writes, which may be absent but not duplicated.
         """
         for load_id in workload.ids:
             # Allow one timeout for the last write, and one for its read.
@@ -455,13 +459,14 @@ class WorkloadController:
         else:
             requests = WorkloadRequests(self._live.driver, self._folder)
             streams = [requests.read_back_request(load, name) for name in workload.readers]
+            optional = self._unacknowledged(workload) if load.find.counts else _undecided(workload)
             reply = self._request(
                 "seek",
-                within_s=within_s + max(within_s, MANY_KEYS_S) + (OPTIONAL_S if load.find.counts else 0.0),
+                within_s=within_s + max(within_s, MANY_KEYS_S) + (OPTIONAL_S if optional else 0.0),
                 load=load.name,
                 streams=streams,
                 of=acked_by_stream,
-                optional=self._unacknowledged(workload) if load.find.counts else {},
+                optional=optional,
                 within=within_s,
             )
             nodes = reply["nodes"]
@@ -515,3 +520,12 @@ class WorkloadController:
         self._live.if_reachable(self._live.lease.renew_if_due)
         if self._live.stop.is_requested or self._live.agent_lost:
             raise _Interrupted
+
+
+def _undecided(workload: RunningWorkload) -> dict[str, str]:
+    """Return the ranges of the writes that may or may not have taken effect, by stream index."""
+    return {
+        str(workload.senders.index(node)): format_ranges(list(Bitset(parse_ranges(",".join(ranges)))))
+        for node, ranges in workload.undecided.items()
+        if ranges
+    }

@@ -239,6 +239,22 @@ class Anomaly:
 
 
 @dataclass(frozen=True)
+class NeverIncluded:
+    """The unacknowledged writes that the final read-back found at no node. They violate nothing."""
+
+    accepted: int = 0
+    """The writes that a node had accepted."""
+    timed_out: int = 0
+    """The other writes that got neither a refusal nor an error response: they timed out, or lost their
+    connection.
+    """
+    in_flight: int = 0
+    """Further writes of both kinds, which were sent too late to expect them in a block."""
+    unchecked: int = 0
+    """Further writes of both kinds, for which no lookup had a definite response."""
+
+
+@dataclass(frozen=True)
 class WorkloadVerdict:
     """The outcome of a workload's requests, as seen by its clients."""
 
@@ -277,6 +293,8 @@ class WorkloadVerdict:
     """The transactions that a node accepted and then lost, so that they were sent again, whether or not a
     fault explains that; only written if there are any.
     """
+    never_included: NeverIncluded | None = None
+    """The writes that were accepted or timed out, and that no node has; None if that was not checked."""
 
 
 @dataclass(frozen=True)
@@ -478,6 +496,8 @@ def _workload(data: Mapping[str, Any]) -> WorkloadVerdict:
     fields["latency"] = {
         k: Latency(**_known_fields(Latency, v)) for k, v in fields.get("latency", {}).items()
     }
+    if fields.get("never_included"):
+        fields["never_included"] = NeverIncluded(**_known_fields(NeverIncluded, fields["never_included"]))
     fields["unserved"] = tuple(fields.get("unserved", ()))
     # An anomaly is a lost or duplicated write. Its list of affected nodes (``at``) becomes a tuple.
     anomalies = [_known_fields(Anomaly, a) for a in fields.get("anomalies", ())]

@@ -9,6 +9,12 @@ from faults.agent.workload.outcomes import UNFUNDED
 from runner.reports.formatting import clean, count, format_duration
 
 PHASES = ("before", "during", "after")
+_NEVER_INCLUDED = {
+    "accepted": "accepted and never included",
+    "timed_out": "timed out and never included",
+    "in_flight": "still in flight",
+    "unchecked": "not checked for inclusion",
+}
 
 
 def format_counts(name: str, load: Mapping[str, Any]) -> str:
@@ -25,9 +31,19 @@ def format_counts(name: str, load: Mapping[str, Any]) -> str:
         parts.append(f"{load['dropped']} dropped and sent again")
     if load.get("lost") is None and not load.get("is_register"):
         parts.append("lost writes unknown")
+    parts += format_never_included(load)
     if unfunded:
         parts.append(f"{unfunded} skipped during funding")
     return f"{clean(name)}: {', '.join(parts)}"
+
+
+def format_never_included(load: Mapping[str, Any]) -> list[str]:
+    """Describe a workload's unacknowledged writes that no node has, or say that this was not checked."""
+    if load.get("is_register") or "never_included" not in load:  # an earlier release did not count them
+        return []
+    if (counts := load["never_included"]) is None:
+        return ["inclusion not checked"]
+    return [f"{counts[key]} {text}" for key, text in _NEVER_INCLUDED.items() if counts[key]]
 
 
 def format_lost(load: Mapping[str, Any]) -> str:

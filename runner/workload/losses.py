@@ -218,7 +218,9 @@ def duplicates(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
 
 
 def failed_lookups(load: WorkloadHistory) -> Mapping[str, WritesByStream]:
-    """Return the unacknowledged writes whose lookup by key had no definite response, by running reader."""
+    """Return the unacknowledged writes that a lookup by key could not check for duplicates, by reader."""
+    if not load.detects_duplicates:
+        return {}
     return {
         reader: read_back.unconfirmed
         for reader, read_back in load.node_read_backs.items()

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from math import inf
 from typing import NamedTuple
 
@@ -17,7 +16,7 @@ _TIMED_OUT = re.compile(re.escape(bytes([UNKNOWN])) + b"+")
 
 
 class AbsentWrites(NamedTuple):
-    """The request numbers of one stream's unacknowledged writes that no node returned. No two sets overlap."""
+    """The numbers of one stream's unacknowledged writes that no node returned, in disjoint sets."""
 
     accepted: Bitset
     timed_out: Bitset
@@ -28,12 +27,12 @@ class AbsentWrites(NamedTuple):
     """Writes of either kind for which no lookup had a definite response."""
 
 
-def absent_writes(load: WorkloadHistory) -> Iterator[tuple[Stream, AbsentWrites]] | None:
+def absent_writes(load: WorkloadHistory) -> list[AbsentWrites] | None:
     """Return the absent writes of each stream, or None without a read-back that can be trusted."""
     if not _is_read_back(load):
         return None
     settled_at = _settled_at(load)
-    return ((stream, _absent(load, stream, settled_at)) for stream in load.streams.values())
+    return [_absent(load, stream, settled_at) for stream in load.streams.values()]
 
 
 def never_included(load: WorkloadHistory, node: str, since: float, until: float) -> tuple[int, int] | None:

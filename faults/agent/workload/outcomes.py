@@ -39,6 +39,8 @@ _NOT_FOUND = re.compile(
     r"|\b(key|tx|transaction)( \S+)? (not found|does not exist)"
 )
 _TIMED_OUT = re.compile("time|deadline")
+_NOT_IN_A_BLOCK = "timed out waiting for tx to be included in a block"
+"""CometBFT's "Internal error" has this ``data`` for a transaction that is in its mempool."""
 _SERVER_ERRORS = range(500, 504)
 _VAGUE = re.compile(r"(?i)error[^:]*: (\W|internal|server|unknown|error|failed|none|true)*")
 _VARIABLE = re.compile(r"[\w+/=]*\d[\w+/=]*")
@@ -55,6 +57,7 @@ Outcome = tuple[str, str]
 """One of the outcomes above, and the reason."""
 DONE: Outcome = (ACKED, "")
 UNFUNDED = "waiting for the block that funds the sender"
+ACCEPTED_ONLY = "timeout: accepted, but not acknowledged"
 Fill = Callable[[str], str]
 """Substitutes one request's ``$key``, ``$word`` and ``$number`` in a text."""
 
@@ -79,6 +82,16 @@ class Pooled(str):
     """The reason for a transaction that the node accepted, but did not confirm in time."""
 
     cause = "pooled"
+
+
+class Accepted(str):
+    """The reason for a write that the node accepted and never acknowledged, and that is not sent again."""
+
+    cause = "accepted"
+
+    def __init__(self, failure: str) -> None:
+        self.failure = failure
+        """The same reason, with the type that gives its further cause."""
 
 
 def error_reason(text: str) -> str:
@@ -281,6 +294,8 @@ class ResponseClassifier:
         fields = error if isinstance(error, Mapping) else {"message": error}
         code, message = fields.get("code"), fields.get("message", "failed")
         reason = f"error {code}: {message}" if code is not None else f"error: {message}"
+        if fields.get("data") == _NOT_IN_A_BLOCK and not self._is_lookup:
+            return UNKNOWN, Accepted(ACCEPTED_ONLY)
         if self._is_lookup and isinstance(fields.get("data"), str):
             reason += f": {fields['data']}"
         # Only "not found" is definite for a lookup, and only an invalid JSON-RPC call for a write.

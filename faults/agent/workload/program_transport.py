@@ -4,6 +4,8 @@ The program reads ``send KEY NUMBER WORD`` or ``find KEY`` and writes one line p
 ``KEY ok``, ``KEY refused WHY`` or ``KEY unknown WHY``; ``KEY found``, ``KEY missing`` or ``KEY twice``. A
 program that responds in request order may omit the key. If it exits, it is restarted and its outstanding
 requests have an unknown outcome.
+
+``KEY accepted`` says that the node has taken a write, and leaves the request open for another reply.
 """
 
 from __future__ import annotations
@@ -28,11 +30,13 @@ from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.keys import Key
 from faults.agent.workload.outcomes import (
+    ACCEPTED_ONLY,
     DONE,
     REFUSED,
     TWICE,
     UNKNOWN,
     UNSENT,
+    Accepted,
     ClientFailure,
     Outcome,
     error_reason,
@@ -45,6 +49,7 @@ _RESTART_INTERVAL_S = 1.0
 """Minimum interval between starts of a program."""
 _MAX_OUTSTANDING = 100_000
 _MAX_REASON_LENGTH = 80  # characters of a reason that are reported
+_KEY_REQUIRED = ClientFailure("a program that replies 'accepted' must begin every reply with the key")
 _SEND_REPLIES: Mapping[bytes, str] = {b"refused": REFUSED, b"unknown": UNKNOWN}
 _FIND_REPLIES: Mapping[bytes, str] = {b"missing": REFUSED, b"twice": TWICE, b"unknown": UNKNOWN}
 
@@ -53,6 +58,8 @@ class ProgramTransport:
     """Transport that talks to one long-running client process."""
 
     max_line = ERRORS
+    knows_accepted = True
+    """Whether ``accepted`` is a reply to a write."""
 
     def __init__(
         self,
@@ -86,6 +93,10 @@ class ProgramTransport:
         """File descriptor → buffer: the incomplete line of stdout, and the tail of stderr."""
         self._outstanding: dict[bytes, Key | None] = {}
         """Outstanding requests by key, in the order sent; None marks a request that timed out."""
+        self._accepted: set[Key] = set()
+        """The outstanding writes that the node has accepted."""
+        self._requires_keys = False
+        """Whether the program has replied ``accepted``, so that the order of its replies identifies none."""
         self._deadlines: deque[tuple[float, bytes]] = deque()
         """The (deadline, wire key) of each request written to stdin. A wire key is the key as text."""
         self._unsent: deque[tuple[Key, bytes, bytes, float]] = deque()
@@ -196,16 +207,41 @@ class ProgramTransport:
         if not parts:
             return
         wire_key, response = parts[0], parts[1] if len(parts) > 1 else b""
-        if wire_key not in self._outstanding:
+        has_key = wire_key in self._outstanding
+        if not has_key:
             # A key ends in "n" and nine digits.
             if wire_key[-10:-9] == b"n" and wire_key[-9:].isdigit():
                 return  # the request timed out long ago
             # The line has no key, so it is the response to the oldest request.
             wire_key, response = next(iter(self._outstanding), b""), line
+        is_accepted = response.split()[:1] == [b"accepted"] and self.knows_accepted and not self._compare
+        self._requires_keys |= is_accepted
+        if is_accepted and has_key:
+            if (request_key := self._outstanding[wire_key]) is not None:
+                self._accepted.add(request_key)
+            return
+        if self._requires_keys and not has_key:
+            self._reject_keyless(wire_key, response, now)
+            return
         request_key = self._outstanding.pop(wire_key, None)
         if request_key is None:  # the request has timed out, or none is outstanding
             return
-        self._done(request_key, now, self._outcome(request_key, response))
+        self._settle(request_key, now, self._outcome(request_key, response))
+
+    def _reject_keyless(self, oldest: bytes, reply: bytes, now: float) -> None:
+        """Fail the oldest request after a reply without a key, which may belong to any open request."""
+        is_reply = reply.split()[0] in (b"accepted", self._success_reply, *self._other_replies)
+        if is_reply and (request_key := self._outstanding.pop(oldest, None)) is not None:
+            self._settle(request_key, now, (UNKNOWN, _KEY_REQUIRED))
+
+    def _settle(self, request_key: Key, now: float, outcome: Outcome) -> None:
+        """Report the outcome of a request that the program has received."""
+        if request_key in self._accepted:
+            self._accepted.remove(request_key)
+            if outcome is not DONE:
+                kind, reason = outcome
+                outcome = kind, Accepted(ACCEPTED_ONLY if reason == "timeout" else reason)
+        self._done(request_key, now, outcome)
 
     def _outcome(self, key: Key, reply: bytes) -> Outcome:
         """Convert the program's reply to the request ``key`` into an outcome, (kind, reason).
@@ -243,7 +279,7 @@ class ProgramTransport:
         self._deadlines.clear()
         for request_key in pending.values():
             if request_key is not None:  # None marks a request that has already timed out
-                self._done(request_key, now, (UNKNOWN, self._failure))
+                self._settle(request_key, now, (UNKNOWN, self._failure))
         # Restart at once, unless the program exited soon after its start and may be in a crash loop.
         if now - self._started_at > _RESTART_INTERVAL_S:
             self._start()
@@ -276,7 +312,7 @@ class ProgramTransport:
             if request_key is not None:
                 # Keep the entry, so that a late response without a key is not matched to a later request.
                 self._outstanding[wire_key] = None
-                self._done(request_key, now, (UNKNOWN, "timeout"))
+                self._settle(request_key, now, (UNKNOWN, "timeout"))
         # Bound the memory use by dropping the oldest entries that have timed out.
         while len(self._outstanding) > _MAX_OUTSTANDING and next(iter(self._outstanding.values())) is None:
             del self._outstanding[next(iter(self._outstanding))]

@@ -200,6 +200,8 @@ class ProgramRegisters(ProgramTransport):
     comparison failed ``ID conflict``. ``ID refused WHY`` and ``ID unknown WHY`` are failures.
     """
 
+    knows_accepted = False
+
     def __init__(self, factory: TransportFactory, described: Mapping[str, Any], responded: Responded) -> None:
         """Schedule the start of the client program. ``responded`` gets each operation's response."""
         self._kinds: dict[Key, str] = {}

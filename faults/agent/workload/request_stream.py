@@ -12,6 +12,7 @@ from faults.agent.workload.outcomes import (
     DONE,
     REFUSED,
     UNKNOWN,
+    Accepted,
     ClientFailure,
     ErrorResponse,
     Outcome,
@@ -67,7 +68,7 @@ class Stream:
         self._failures: dict[str, dict[str, list[int]]] = {}
         """Kind of failure → reason → request numbers."""
         self._causes: dict[str, list[int]] = {}
-        """Cause of a client failure or an error response → request numbers."""
+        """The ``cause`` of a typed reason → request numbers."""
         self.transport: Transport
 
     @property
@@ -99,6 +100,9 @@ class Stream:
             self._acked.append((number, at))
             return
         kind, reason = outcome
+        if isinstance(reason, Accepted):
+            self._causes.setdefault(reason.cause, []).append(number)
+            reason = reason.failure
         if isinstance(reason, (ClientFailure, ErrorResponse, Pooled)):
             self._causes.setdefault(reason.cause, []).append(number)
         # Every definite failure is reported as refused, even that of a request that was never sent.
@@ -112,7 +116,7 @@ class Stream:
         """Return the outcomes since the last call as an entry of a ``load`` event; None if nothing is new.
 
         The entry lists request numbers as ranges: the acknowledged ones, and the failed ones by kind (refused
-        or unknown) and reason. ``causes`` groups client failures and error responses by their cause.
+        or unknown) and reason. ``causes`` groups the failures with a typed reason by its cause.
         """
         if self.sent == self._reported and not self._acked and not self._failures:
             return None

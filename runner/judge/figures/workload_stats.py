@@ -10,10 +10,11 @@ from itertools import islice
 from math import ceil, inf
 
 from runner.evidence.findings.spans import Spans
-from runner.records.verdict import Anomaly, ClientOutage, Latency, WorkloadVerdict
+from runner.records.verdict import Anomaly, ClientOutage, Latency, NeverIncluded, WorkloadVerdict
 from runner.state.index import JournalIndex
 from runner.workload.history import ACKNOWLEDGED, SLOT_S, UNKNOWN, Stream, Tally, WorkloadHistory, tally
 from runner.workload.losses import affected_writes, count, duplicates, failed_lookups, may_be_more, missing
+from runner.workload.never_included import absent_writes
 from runner.workload.read_back import MissingWrites
 
 SHORTEST_S = 0.5
@@ -65,6 +66,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
         ),
         late_s=load.late_s(load.streams, -inf, inf),
         dropped=sum(len(stream.dropped or ()) for stream in streams),
+        never_included=_never_included(load),
         is_register=bool(load.register),
         interval_s=load.every / max(1, len(streams)),
         unserved=tuple(
@@ -72,6 +74,17 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
             for phase, requests in phases.items()
             if not requests.acknowledged and (requests.refused or requests.unknown)
         ),
+    )
+
+
+def _never_included(load: WorkloadHistory) -> NeverIncluded | None:
+    if (streams := absent_writes(load)) is None:
+        return None
+    return NeverIncluded(
+        accepted=sum(len(stream.accepted) for stream in streams),
+        timed_out=sum(len(stream.timed_out) for stream in streams),
+        in_flight=sum(len(stream.in_flight) for stream in streams),
+        unchecked=sum(len(stream.unchecked) for stream in streams),
     )
 
 

@@ -15,8 +15,8 @@ from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
 from runner.reports.digest.text import digest_lines
 from runner.reports.digest.violation import causes_of, distinct_violations, violation_item
-from runner.reports.formatting import count, format_limit
-from runner.reports.workload_summary import format_counts, format_outages
+from runner.reports.formatting import clean, count, format_limit
+from runner.reports.workload_summary import format_counts, format_never_included, format_outages
 
 HELD_LINES = 11
 FAILED_LINES = 18
@@ -63,17 +63,26 @@ def _held(verdict: Record) -> Iterator[list[Item]]:
         Item(Mark.NOTE, "; ".join([format_counts(name, load), *format_outages(load)[:1]]))
         for name, load in (verdict.get("workload") or {}).items()
     ]
+    absent = _never_included(verdict)  # the part of ``loads`` that no form leaves out
     for brief_faults, brief_checks, extras in (
         (False, False, [*loads, *notes]),
-        (False, False, notes),
-        (True, False, notes),
-        (False, False, counted),
-        (True, False, counted),
-        (True, True, counted),
-        (True, True, []),
+        (False, False, [*absent, *notes]),
+        (True, False, [*absent, *notes]),
+        (False, False, [*absent, *counted]),
+        (True, False, [*absent, *counted]),
+        (True, True, [*absent, *counted]),
+        (True, True, absent),
     ):
         faults = passes.fault_items(verdict, is_brief=brief_faults)
         yield [*warnings, *faults, *passes.check_items(verdict, is_brief=brief_checks), *omitted, *extras]
+
+
+def _never_included(verdict: Record) -> list[Item]:
+    return [
+        Item(Mark.NOTE, f"{clean(name)}: {', '.join(parts)}")
+        for name, load in (verdict.get("workload") or {}).items()
+        if (parts := format_never_included(load)) and (load["unknown"] or load["never_included"])
+    ]
 
 
 def _omitted(verdict: Record) -> list[Item]:
@@ -90,6 +99,7 @@ def _not_held(verdict: Record, quotes: Sequence[str]) -> Iterator[list[Item]]:
     """Yield the items of a violated or inconclusive run in ever shorter forms."""
     label = "incident" if verdict["verdict"] == "violated" else "warning"
     rest = [*omissions.incident_items(_unreported(verdict), label), *passes.remainder(verdict)]
+    rest += _never_included(verdict)
     if not (groups := distinct_violations(verdict)):
         yield [*quoting(gaps.inconclusive_items(verdict), quotes), *rest, *_omitted(verdict)]
         return

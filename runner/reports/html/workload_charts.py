@@ -9,7 +9,13 @@ from typing import Any
 
 from runner.reports.formatting import format_duration
 from runner.reports.html.timeline import Scale
-from runner.reports.workload_summary import PHASES, format_latency, format_lost, format_outages
+from runner.reports.workload_summary import (
+    PHASES,
+    format_latency,
+    format_lost,
+    format_never_included,
+    format_outages,
+)
 from runner.workload.history import Tally, WorkloadHistory, tally
 
 COLUMNS = 300
@@ -126,6 +132,7 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
             f"{phase}: {_format_percentiles(latency[phase])}" for phase in PHASES if phase in latency
         ],
         "outages": format_outages(load),
+        "never_included": format_never_included(load),
         "failure_reasons": [f"{occurrences} × {reason}" for reason, occurrences in reasons[:MAX_REASONS]],
         # The load generator's maximum lag behind its schedule.
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",

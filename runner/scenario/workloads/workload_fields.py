@@ -175,7 +175,8 @@ class SendFields(RequestFields):
     ``$number`` counts from 0 at each node, so only the key is unique in the run.
 
     A ``program`` reads the lines ``send KEY NUMBER WORD`` and ``find KEY`` on stdin. It replies with ``KEY
-    ok``, ``KEY refused WHY``, ``KEY unknown WHY``, ``KEY found``, ``KEY missing`` or ``KEY twice``.
+    ok``, ``KEY refused WHY``, ``KEY unknown WHY``, ``KEY found``, ``KEY missing`` or ``KEY twice``. It
+    may first reply ``KEY accepted``, once the node has taken a write; that is no acknowledgement.
 
     A write is *acknowledged* if it succeeds. It is *refused* after status 4xx, a failed ``ok``, a non-zero
     path in ``errors``, or no connection. It is *unknown* after a timeout, status 5xx, a broken connection or
