@@ -39,8 +39,8 @@ _NOT_FOUND = re.compile(
     r"|\b(key|tx|transaction)( \S+)? (not found|does not exist)"
 )
 _TIMED_OUT = re.compile("time|deadline")
-_NOT_IN_A_BLOCK = "timed out waiting for tx to be included in a block"
-"""CometBFT's "Internal error" has this ``data`` for a transaction that is in its mempool."""
+_NOT_IN_A_BLOCK = b'"timed out waiting for tx to be included in a block"'
+"""CometBFT's error, with status 200 or 500, for a transaction that has entered its mempool."""
 _SERVER_ERRORS = range(500, 504)
 _VAGUE = re.compile(r"(?i)error[^:]*: (\W|internal|server|unknown|error|failed|none|true)*")
 _VARIABLE = re.compile(r"[\w+/=]*\d[\w+/=]*")
@@ -211,6 +211,8 @@ class ResponseClassifier:
 
         ``fill`` substitutes the request's variables in expected values. The default leaves them unchanged.
         """
+        if not self._is_lookup and len(body) < _MAX_ERROR_BYTES and _NOT_IN_A_BLOCK in body:
+            return UNKNOWN, Accepted(ACCEPTED_ONLY)
         succeeded = 200 <= status < 300
         document = None
         # Parse the body only if a condition needs it, or if it is small and may hold an error.
@@ -294,8 +296,6 @@ class ResponseClassifier:
         fields = error if isinstance(error, Mapping) else {"message": error}
         code, message = fields.get("code"), fields.get("message", "failed")
         reason = f"error {code}: {message}" if code is not None else f"error: {message}"
-        if fields.get("data") == _NOT_IN_A_BLOCK and not self._is_lookup:
-            return UNKNOWN, Accepted(ACCEPTED_ONLY)
         if self._is_lookup and isinstance(fields.get("data"), str):
             reason += f": {fields['data']}"
         # Only "not found" is definite for a lookup, and only an invalid JSON-RPC call for a write.

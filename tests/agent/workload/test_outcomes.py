@@ -56,6 +56,13 @@ def test_a_lookup_distinguishes_a_missing_key_a_wrong_value_and_a_failed_request
     assert classify(described, body, finding=True) == outcome
 
 
+def test_cometbft_transaction_that_waits_in_the_mempool_is_accepted():
+    data = "timed out waiting for tx to be included in a block"
+    body = json.dumps({"error": {"code": -32603, "message": "Internal error", "data": data}})
+    kind, reason = ResponseClassifier({}).judge(500, body.encode())
+    assert (kind, reason.cause) == ("unknown", "accepted")
+
+
 @pytest.mark.parametrize(("rpc", "outcome"), [(True, "unknown"), (False, "refused")])
 def test_a_missing_json_rpc_endpoint_does_not_deny_a_key_or_block(rpc, outcome):
     assert ResponseClassifier({"rpc": rpc}, finding=True).judge(404, b"404 page not found")[0] == outcome

@@ -108,6 +108,28 @@ def test_client_that_responds_in_order_may_omit_the_key(lab, monitor, tmp_path):
     assert all(why == str(n) for n, why in recorded.refused["n0"].items())
 
 
+def test_accepted_write_stays_open_and_is_no_acknowledgement(lab, monitor):
+    client_program = program(
+        "print(key, 'accepted') if number % 4 < 3 else None",
+        "print(key, ['ok', 'refused evicted'][number % 4]) if number % 4 < 2 else None",
+    )
+    begin(monitor, {"node": "n0", "program": client_program}, rate=40, timeout=1.5)
+    time.sleep(0.3)
+    recorded = end(monitor)
+    numbers = range(recorded.sent["n0"])
+    assert sorted(recorded.acked["n0"]) == list(numbers[::4])
+    assert sorted(recorded.refused["n0"]) == list(numbers[1::4])
+    assert recorded.causes["n0"] == {n: "accepted" for n in numbers if n % 4 in (1, 2)}
+
+
+def test_client_that_replies_accepted_without_keys_acknowledges_no_other_write(lab, monitor):
+    begin(monitor, {"node": "n0", "program": program("print('accepted')", "print('ok')")}, rate=200)
+    time.sleep(0.2)
+    recorded = end(monitor)
+    assert not recorded.acked["n0"]
+    assert set(recorded.causes["n0"].values()) == {"client_failed"}
+
+
 def test_client_that_exits_is_restarted(lab, monitor):
     """Its unanswered requests count as unknown, because they may have taken effect."""
     client_program = program(
