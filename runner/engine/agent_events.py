@@ -102,7 +102,9 @@ class AgentEvents:
             "beat": lambda event: live.reachability.on_heartbeat(event),
             "began": lambda event: live.scheduler.on_applied(event),
             "line": self._on_log_line,
-            **dict.fromkeys(("log_read", "log_gap"), lambda event: live.logs.handle_event(event)),
+            **dict.fromkeys(
+                ("log_read", "log_gap", "log_kinds"), lambda event: live.logs.handle_event(event)
+            ),
             "lost": self._on_events_lost,
             **dict.fromkeys(
                 ("load", "found", "read", "load_control", "executed"),

@@ -11,11 +11,13 @@ from typing import Any
 from faults.agent.logs.crash_reports import WORDS
 from faults.agent.protocol.excerpt import CUT
 from runner.engine.observe.log_archive import LogArchive
+from runner.engine.observe.log_kinds import LogSlices
 from runner.evidence.decision import panics
 from runner.evidence.observed.arrivals import ID_PATTERN_PREFIX
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, group_of
 from runner.records.events.base import since
+from runner.records.events.log_kinds import LogKindsEvent
 from runner.records.events.observations import FatalLineEvent, LogGapEvent, LogReadEvent, UnreadEvent
 from runner.records.events.writing import Write, emit, emit_raw
 
@@ -48,14 +50,18 @@ class LogFollower:
         facts: Mapping[str, str] | None = None,
         time_of: Callable[[float], float] = float,
         archive: LogArchive | None = None,
+        counts_kinds: bool = False,
     ) -> None:
         """Prepare to follow the logs of the nodes ``names``, and to journal the matches with ``write``.
 
         ``patterns`` (of predicates) and ``facts`` (of observers) map IDs to regular expressions. ``time_of``
-        converts monotonic time to the run's clock. ``archive`` stores excerpts of the logs.
+        converts monotonic time to the run's clock. ``archive`` stores excerpts of the logs. With
+        ``counts_kinds``, the kinds of error and warning line are journaled too.
         """
         self._driver, self._names, self._write, self._time_of = driver, names, write, time_of
-        self._has_predicate_patterns = bool(patterns)
+        self._is_evidence = bool(patterns) or counts_kinds
+        """Whether the judge needs the logs, and so how far they were read."""
+        self._slices = LogSlices(names) if counts_kinds else None
         self._patterns: dict[str, Any] = {name: {"match": regex} for name, regex in patterns.items()}
         for name in patterns:
             if name.startswith(ID_PATTERN_PREFIX):
@@ -91,7 +97,7 @@ class LogFollower:
         if archive := self._archive:
             outside = [name for name, log in logs.items() if log and not archive.watch(name, log)]
             self._keeps_excerpts |= bool(outside)
-        if not (self._patterns or self._keeps_excerpts):
+        if not (self._patterns or self._slices or self._keeps_excerpts):
             return
         files = {name: str(log) for name, log in logs.items() if log is not None}
         if files == self._followed and not restart:
@@ -103,13 +109,15 @@ class LogFollower:
         unread = [
             name for name in self._names if name not in files or (self._nodes_were_running and name in absent)
         ]
-        if unread != self._unread and self._patterns:
+        if unread != self._unread and (self._patterns or self._slices):
             emit(self._write, UnreadEvent, nodes=unread)
         self._followed, self._unread = files, unread
 
     def _tail_fields(self, files: Mapping[str, str], node_count: int) -> dict[str, Any]:
         """Return the fields of the ``tail`` request, which has the agents follow ``files`` (node → path)."""
         fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
+        if self._slices:
+            fields["kinds"] = True
         if self._keeps_excerpts:
             fields["keep"] = min(EXCERPT_BYTES, ALL_EXCERPTS_BYTES // node_count)
         # Nodes that were running before the trial have older log lines, which the first request skips.
@@ -120,7 +128,7 @@ class LogFollower:
 
     def drain(self, until: float) -> bool:
         """Read more of the logs; return whether all lines before ``until`` are read. Raises LinkError."""
-        if not (self._followed and self._has_predicate_patterns):
+        if not (self._followed and self._is_evidence):
             return True
         # The monitors read for at most ``limit_s``.
         reply = self._driver.link.request(
@@ -135,7 +143,7 @@ class LogFollower:
 
     def journal_missing(self, t: float) -> None:
         """Journal a gap up to ``t`` for each running node whose declared log has never been readable."""
-        for node in self._unread if self._has_predicate_patterns else ():
+        for node in self._unread if self._is_evidence else ():
             if node not in self._reports and group_of(self._driver.network, node).log:
                 emit(self._write, LogGapEvent, t=t, node=node, cause="unreadable", **since(0.0))
 
@@ -196,12 +204,16 @@ class LogFollower:
                         emit(self._write, FatalLineEvent, node=node, text=text)
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
-        """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or a log gap due to lost events."""
-        if not self._has_predicate_patterns:
+        """Journal one of an agent's events about logs, or a log gap due to lost events."""
+        if not self._is_evidence:
             return
         kind, t, host = event["event"], self._time_of(event["at"]), event.get("host", "")
         if kind == "log_read":
             self._on_read_progress(event, t, host)
+        elif kind == "log_kinds":
+            if self._slices:
+                nodes = {node: self._slices.of(node, report, t) for node, report in event["nodes"].items()}
+                emit(self._write, LogKindsEvent, t=t, nodes=nodes)
         elif kind == "lost":  # events of this host were lost, so each of its nodes has a gap
             for node, (reporting_host, _) in self._reports.items():
                 if reporting_host == host:
