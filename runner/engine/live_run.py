@@ -176,6 +176,7 @@ class LiveRun:
             facts=self.observation.patterns,
             time_of=self.clock.from_monotonic,
             archive=self._log_archive,
+            counts_kinds=any(step.measure for step in self._scenario.timeline),
         )
         self.agent_events = AgentEvents(self)
         self.readiness = Readiness(

@@ -8,6 +8,7 @@ from functools import partial
 from typing import Any
 
 from faults.agent.logs import container_logs
+from faults.agent.logs.kind_counts import KindCounts
 from faults.agent.logs.line_matching import Block, Interval, Pattern, compile_patterns, search
 from faults.agent.logs.log_excerpt import LogExcerpt
 from faults.agent.logs.match_events import Matches
@@ -27,7 +28,7 @@ _STAMP_AGE_S = 30.0
 
 
 class Tail:
-    """Follows files and emits ``line``, ``log_gap`` and ``log_read`` events."""
+    """Follows files and emits ``line``, ``log_gap``, ``log_kinds`` and ``log_read`` events."""
 
     def __init__(
         self,
@@ -44,6 +45,7 @@ class Tail:
         """The patterns that are searched for only in lines with one of ``_words``."""
         self._words = Words(())
         self._matches = Matches(emit, clock)
+        self._kinds: KindCounts | None = None
         self._running = False
         self._slice_ends = 0.0
         """The time at which searching must next yield to the event loop."""
@@ -52,20 +54,29 @@ class Tail:
         """Path → the size of a log that was followed from its end."""
 
     def follow(
-        self, files: Mapping[str, str], patterns: Mapping[str, Any], *, existing: str = "", keep: int = 0
+        self,
+        files: Mapping[str, str],
+        patterns: Mapping[str, Any],
+        *,
+        existing: str = "",
+        keep: int = 0,
+        kinds: bool = False,
     ) -> list[str]:
         """Follow exactly ``{node: path}``, and return the nodes without a readable file. Raises Refused.
 
         A ``*`` in a path also matches files that appear later. ``patterns`` are searched for in each line.
         ``existing`` applies to a file's present content: "end" skips it, "undated" reads it without a write
         time, and any other value reads it as written now. ``keep`` is the size in bytes of each log's
-        excerpt.
+        excerpt. With ``kinds``, the error and warning lines are counted by kind.
         """
         compiled = compile_patterns(patterns)
         self._patterns = {name: pattern for name, pattern in compiled.items() if not pattern.words}
         self._word_patterns = {name: pattern for name, pattern in compiled.items() if pattern.words}
         self._words = Words(word for pattern in compiled.values() for word in pattern.words)
         paths = {str(node): str(path) for node, path in files.items()}
+        if kinds:
+            self._kinds = self._kinds or KindCounts()
+            self._kinds.node_count = max(1, len(paths))
         # Update the set in place, because every ``NodeLog`` refers to it.
         self._paths.clear()
         self._paths.update(paths.values())
@@ -168,6 +179,8 @@ class Tail:
         for block in blocks:
             if node in self._excerpts:
                 self._excerpts[node].add(block)
+            if self._kinds:
+                self._kinds.add(node, block)
             if self._patterns:
                 self._match(node, block, self._patterns)
             if self._word_patterns and (lines := self._words.lines(block.text)):
@@ -204,6 +217,8 @@ class Tail:
                 self._logs.pop(node).close()
                 self._search(node, log.flush(at))
         self._matches.flush()
+        if self._kinds and (slices := self._kinds.report(at)):
+            self._emit({"event": "log_kinds", "at": at, "nodes": slices})
         opened_logs = {node: log for node, log in self._logs.items() if log.found}
         lags = {node: round(at - log.read_until(), 6) for node, log in opened_logs.items()}
         self._emit(

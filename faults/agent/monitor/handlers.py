@@ -438,10 +438,11 @@ class Monitor:
         """Follow log files for patterns, and reply with the nodes that have no readable file.
 
         ``from`` selects how a log's existing content is treated, and ``keep`` is the size in bytes of the
-        excerpt to keep of each log.
+        excerpt to keep of each log. ``kinds`` has the error and warning lines counted by kind.
         """
         fields = request.fields
         existing, keep = str(fields.get("from", "")), int(fields.get("keep", 0))
-        request.ok(
-            {"absent": self._tail.follow(fields["files"], fields["patterns"], existing=existing, keep=keep)}
+        absent = self._tail.follow(
+            fields["files"], fields["patterns"], existing=existing, keep=keep, kinds=bool(fields.get("kinds"))
         )
+        request.ok({"absent": absent})

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from runner.judge.comparison.costs import costs
+from runner.judge.comparison.error_lines import error_line_changes
 from runner.judge.comparison.pace import pace
 from runner.judge.comparison.peers import lost_peers
 from runner.judge.comparison.periods import Period, periods_of
@@ -50,10 +51,13 @@ def compare(scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -
         return None
     trial = ComparedTrial(scenario, index, design, periods, events)
     outcomes = list(_measure(trial, readings))
+    changes, examined = error_line_changes(trial)
+    outcomes += examined
     return TrialComparison(
         design,
         *release_names(trial, events["programs"]),
         figures=tuple(one for one in outcomes if isinstance(one, Figure)),
+        changes=tuple(changes),
         examined=tuple(one for one in outcomes if isinstance(one, Examined)),
     )
 
