@@ -314,8 +314,7 @@ class History(Timeline):
             self.snapshot = replace(self.snapshot, reported=reported)
         for baselines, members in self._baselines:
             baselines.add_sample(self.snapshot, members)
-        if "resources" in event:
-            self.memory.record_resources(t, event["resources"])
+        self.memory.record_measurements(t, event)
         self._keep_for_baselines(self.snapshot)
         snapshots.append(self.snapshot)
         return tuple(snapshots)

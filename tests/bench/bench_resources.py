@@ -35,7 +35,7 @@ def meter_load(pids: dict[str, list[int]], seconds: int) -> float:
             changes = {name: [value + sample for value in used] for name, used in readings.items()}
             for _hop in ("agent", "runner", "journal"):
                 changes = json.loads(json.dumps(changes))
-            history.record_resources(sample * SAMPLE_S, changes)
+            history.record_measurements(sample * SAMPLE_S, {"resources": changes})
     return (time.process_time() - began) / seconds
 
 

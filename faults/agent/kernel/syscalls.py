@@ -8,6 +8,9 @@ from __future__ import annotations
 import ctypes
 import os
 import signal
+import socket
+import struct
+from collections.abc import Sequence
 
 CLONE_NEWNS = 0x0002_0000
 CLONE_NEWUSER = 0x1000_0000
@@ -20,6 +23,8 @@ _FSCONFIG, _FSPICK = 431, 433
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
 _MFD_CLOEXEC = 1
 _IN_MODIFY = 2
+_SO_ATTACH_FILTER = 26
+_TMPFS_MAGIC, _RAMFS_MAGIC = 0x01021994, 0x858458F6
 _AT_FDCWD, _FSPICK_CLOEXEC, _RECONFIGURE = -100, 1, 7
 _SET_FLAG, _SET_STRING = 0, 1  # commands of fsconfig(2), like _RECONFIGURE
 
@@ -62,6 +67,19 @@ def syncfs(folder: str) -> None:
         _check(_libc.syncfs(fd), f"syncfs {folder}")
     finally:
         os.close(fd)
+
+
+def is_in_memory(path: str) -> bool:
+    """Return whether a path exists on a tmpfs or ramfs."""
+    status = (ctypes.c_ulong * 32)()  # struct statfs, which begins with the type
+    return not _libc.statfs(os.fsencode(path), status) and status[0] in (_TMPFS_MAGIC, _RAMFS_MAGIC)
+
+
+def attach_filter(sock: socket.socket, program: Sequence[tuple[int, int, int, int]]) -> None:
+    """Attach a classic BPF program. An instruction is (opcode, jump if true, jump if false, constant)."""
+    bytecode = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *one) for one in program))
+    sock_fprog = struct.pack("@HP", len(program), ctypes.addressof(bytecode))
+    sock.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, sock_fprog)
 
 
 def inotify_init() -> int:

@@ -132,6 +132,8 @@ class NodeLog:
         self.found = False
         """Whether a file at ``path`` has been opened."""
         self.bytes_read = 0
+        self._bytes_passed = 0
+        """The bytes that were read or skipped, without holes."""
         self._polled_at = self._listed_at = clock()
         self._files: list[_File] = []
         self._current_files: dict[str, tuple[int, int]] = {}
@@ -155,6 +157,7 @@ class NodeLog:
                 file = self._open(name)
                 if file and existing == "end":
                     file.skip()
+                    self._bytes_passed += file.size
                 elif file:
                     file.record_growth(Interval(0.0 if existing == "undated" else started_at, self._clock()))
 
@@ -368,6 +371,12 @@ class NodeLog:
         self._close(file)
 
     @property
+    def bytes_logged(self) -> int:
+        """The bytes of all files up to the last poll, also those that are unread or rotated away."""
+        unread = (min(file.size - file.offset, 512 * file.status.st_blocks) for file in self._files)
+        return self._bytes_passed + sum(unread)
+
+    @property
     def has_backlog(self) -> bool:
         """Whether polled bytes are waiting to be read."""
         return any(file.unread_parts for file in self._files)
@@ -394,8 +403,9 @@ class NodeLog:
             return
         data, chunk_written = chunk
         self.bytes_read += len(data)
-        # A writer without O_APPEND leaves a hole after a truncation.
-        yield from file.splitter.feed(data.lstrip(b"\0"), chunk_written)
+        data = data.lstrip(b"\0")  # a writer without O_APPEND leaves a hole after a truncation
+        self._bytes_passed += len(data)
+        yield from file.splitter.feed(data, chunk_written)
 
     def flush(self, before: float) -> Iterator[Block]:
         """Yield the last lines that still lack a line break, so that they are searched too.

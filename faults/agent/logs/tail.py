@@ -101,6 +101,11 @@ class Tail:
         """Return the kept lines of each node, with their ages at the time ``now``."""
         return {node: excerpt.entries(now, self._write_time) for node, excerpt in self._excerpts.items()}
 
+    def logged(self, node: str) -> int | None:
+        """Return how many bytes a node has logged; None if its log is not followed, or not found."""
+        log = self._logs.get(node)
+        return log.bytes_logged if log and log.found else None
+
     def close(self) -> None:
         """Stop following the nodes' log files."""
         while self._logs:

@@ -27,6 +27,7 @@ from faults.agent.monitor.probes.route_survey import RouteSurvey
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.monitor.process_state import summarize_processes
 from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
+from faults.agent.monitor.usage.meter import UsageMeter
 from faults.agent.protocol.ports import Port, numbers, read_port_references
 from faults.agent.queries.model import Entry, QueryResult
 from faults.agent.queries.router import QueryRouter
@@ -56,6 +57,8 @@ class Monitor:
         self._traffic = NodeTraffic(self._nodes, self._sockets)
         self._measurer = Measurer(loop, self._nodes)
         self._router = QueryRouter(loop, self._nodes)
+        self._tail = Tail(loop, emit)
+        self._usage = UsageMeter(loop, self._nodes, self._sockets, self._udp, self._tail.logged)
         self._observer = RoundObserver(
             loop,
             self._nodes,
@@ -65,9 +68,9 @@ class Monitor:
             emit,
             behind=lambda: self._stream.is_backlogged,
             udp=self._udp,
+            usage=self._usage,
         )
         self._stalls = HostStallDetector(loop, self._nodes, emit)
-        self._tail = Tail(loop, emit)
         self._workloads = GeneratorClient(loop, self._stream, self._nodes.describe)
         self._handlers: dict[str, Callable[[Request], None]] = {
             "nodes": self._do_nodes,
@@ -103,7 +106,7 @@ class Monitor:
         self._workloads.close()
         self._observer.observe(None)
         parts = (self._heartbeats, self._measurer, self._tail, self._router, self._scanner, self._sockets)
-        for part in (*parts, self._survey, self._udp, self._traffic, self._nodes):
+        for part in (*parts, self._survey, self._udp, self._traffic, self._usage, self._nodes):
             part.close()
 
     def _handle_line(self, line: bytes) -> None:

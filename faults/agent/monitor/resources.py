@@ -76,7 +76,7 @@ class ResourceMeter:
 
     def _read(self, pids: Collection[int]) -> Resources | None:
         memory_kib = open_files = threads = 0
-        for pid in self._members(pids):
+        for pid in self.members(pids):
             try:
                 if not (match := _STATUS.search(read_file(f"/proc/{pid}/status"))):  # a zombie
                     continue
@@ -99,7 +99,7 @@ class ResourceMeter:
             self._listings[pid] = count, now + (time.thread_time() - began) / _LISTING_LOAD
         return count
 
-    def _members(self, pids: Collection[int]) -> list[int]:
+    def members(self, pids: Collection[int]) -> list[int]:
         """Leave out Seatrial's processes, and young ones that the node did not start, like health checks."""
         belongs, unsettled = {}, []
         for pid in pids:

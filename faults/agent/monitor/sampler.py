@@ -21,6 +21,8 @@ from faults.agent.monitor.connections.udp_flows import UdpFlows
 from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
 from faults.agent.monitor.process_state import ProcessSummary, summarize_processes
 from faults.agent.monitor.resources import ResourceMeter, Resources
+from faults.agent.monitor.usage.meter import Running, UsageMeter
+from faults.agent.protocol.reply import Refused
 from faults.agent.queries.model import NOT_SENT, Entry, Exchange, PendingQuery, Query, QueryResult
 from faults.agent.queries.router import QueryRouter
 from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer, Task
@@ -141,6 +143,7 @@ class RoundObserver:
         emit: Callable[[dict[str, Any]], None],
         behind: Callable[[], bool],
         udp: UdpFlows,
+        usage: UsageMeter | None = None,
     ) -> None:
         self._loop, self._nodes, self._router = loop, nodes, asker
         self._sockets, self._scanner, self._udp = sockets, sweeper, udp
@@ -162,7 +165,8 @@ class RoundObserver:
         self._reach: dict[str, Any] | None = None  # the last reported reachability matrix
         self._processes: dict[str, ProcessSummary] = {}  # last reported
         self._current_processes: dict[str, ProcessSummary] = {}  # in this round
-        self._meter = ResourceMeter()
+        self._pids: dict[str, list[int]] = {}  # the candidates of this round
+        self._meter, self._usage = ResourceMeter(), usage
         self._resources: dict[str, Resources | None] = {}  # changes that are not yet reported
         self._is_scanning = False
         self._scanned_at = 0.0
@@ -193,6 +197,8 @@ class RoundObserver:
         self._shape = self._reach = self._table = self._alive_endpoints = None
         self._read_at = monotonic()
         self._processes, self._meter, self._resources = {}, ResourceMeter(), {}
+        if self._usage:
+            self._usage.repeat()
         self._round += 1  # makes the callbacks of the running round ineffective
         if wanted is not None:
             first_round_at = max(wanted.at, monotonic())
@@ -271,11 +277,21 @@ class RoundObserver:
             self._send_queries(round_id)
 
     def _read_processes(self) -> dict[str, ProcessSummary]:
-        pids: dict[str, list[int]] = {}
-        summaries = summarize_processes(self._nodes, self._nodes.own_namespace_inode, pids)
+        self._pids = {}
+        summaries = summarize_processes(self._nodes, self._nodes.own_namespace_inode, self._pids)
         replaced = [name for name, summary in summaries.items() if self._processes.get(name) != summary]
-        self._resources |= self._meter.changes(pids, replaced)
+        self._resources |= self._meter.changes(self._pids, replaced)
         return summaries
+
+    def _read_usage(self, table: Table | None) -> Task[None]:
+        if self._usage and self._config and self._config.processes:
+            yield from self._usage.read(table, self._running)
+
+    def _running(self, node: str) -> Running | None:
+        summary = self._current_processes.get(node)
+        if summary is None or summary.oldest is None:
+            return None
+        return Running(self._meter.members(self._pids[node]), summary.oldest)
 
     def _set_round_timers(self, round_id: int, due_at: float, interval_s: float, now: float) -> None:
         """Schedule the round that follows the one due at ``due_at``, and the current round's deadline."""
@@ -299,13 +315,18 @@ class RoundObserver:
         return is_due and is_scannable
 
     def _read_connections(self) -> Task[Table | None]:
-        """Read the TCP socket tables and the UDP counters; return the tables, or None if they are skipped.
+        """Read the TCP socket tables and the counters; return the tables, or None if they are skipped.
 
         The tables also show whether UDP counting must start. Listening ports may be ``LISTENED_S`` old.
         """
         table = None
         if not self._skips_connections:
-            table = yield from self._sockets.table(None, listened_s=LISTENED_S)  # None: all nodes
+            try:
+                table = yield from self._sockets.table(None, listened_s=LISTENED_S)  # None: all nodes
+            except Refused:
+                yield from self._read_usage(None)
+                raise
+            yield from self._read_usage(table)
             yield from self._udp.detect(table)
         yield from self._udp.read()
         return table
@@ -471,7 +492,7 @@ class RoundObserver:
         - ``swept``: when the last scan began.
         - ``udp``: each node's senders since the last sample, or a problem.
         - ``processes`` and ``born``: a node's state and the start of its oldest process, if either changed.
-        - ``resources``: see the module of that name.
+        - ``resources`` and ``usage``: see the modules of those names.
         """
         sample: dict[str, Any] = {
             "event": "sample",
@@ -488,6 +509,8 @@ class RoundObserver:
         sample.update(self._changed_processes())
         if self._resources:
             sample["resources"], self._resources = self._resources, {}
+        if self._usage and (usage := self._usage.take_changes()):
+            sample["usage"] = usage
         if self._is_unread():  # the connections could not be read, so report the age of the last read
             sample["unread_s"] = now - self._read_at
         return sample

@@ -606,6 +606,8 @@ def _describe_for_monitor(node: Node) -> dict[str, Any]:
         "address": location.address,
         "ns": f"/proc/{os.getpid()}/fd/{location.namespace}",  # the path of its network namespace
         "others": location.others,  # its secondary addresses
+        "data": node.spec.data,
+        "log": node.spec.log,
     }
     if location.shared:  # a shared namespace does not identify the node, so list its processes
         description["pids"] = sorted(node.known)

@@ -83,6 +83,8 @@ class WatchedNode:
     """Whether ``pids`` lists the node's processes, even if it is empty."""
     subnets: tuple[tuple[str, str], ...] = ()
     """The (address, subnet) pairs of ``family``, if the node has a namespace of its own on this host."""
+    data: str = ""
+    log: str = ""
 
     @property
     def is_multihomed(self) -> bool:
@@ -222,7 +224,7 @@ class WatchedNodes:
         self._nodes[name] = WatchedNode(name, index, address, ns, identity, slot, subnets=subnets)
 
     def _update_details(self, described: Iterable[dict[str, Any]]) -> None:
-        """Update the details that do not affect a node's sockets: its processes and secondary addresses."""
+        """Update the details that do not affect a node's sockets: processes, paths, secondary addresses."""
         for item in described:
             if existing := self._nodes.get(str(item["name"])):
                 cgroup, sandbox_pid = str(item.get("group", "")), int(item.get("sandbox", 0))
@@ -234,6 +236,8 @@ class WatchedNodes:
                     sandbox=sandbox_pid,
                     others=secondary_addresses,
                     pids=pids,
+                    data=str(item.get("data") or ""),
+                    log=str(item.get("log") or ""),
                     shared="pids" in item,  # only a node in a shared namespace has its processes listed
                 )
 

@@ -17,6 +17,7 @@ from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import UNWATCHED, Queries, WatchedFacts, sampling_interval_s
 from runner.engine.observe.udp_edges import UdpEdges
 from runner.engine.observe.unchained_hashes import UnchainedHashes
+from runner.engine.observe.usage import UsageTotals
 from runner.networks.agents.heartbeats import KNOWN_AFTER_S
 from runner.records.events.observations import NodeEntry, SampleEvent
 
@@ -57,6 +58,7 @@ class Sampler:
         self._processes: dict[str, str] = {}
         self._start_times: dict[str, float | None] = {}
         self._resources: dict[str, Sequence[int] | None] = {}
+        self._usage = UsageTotals()
         self._restarts: dict[str, float] = {}
         self._replaced_nodes: set[str] = set()
         """The nodes whose processes were replaced since the previous sample."""
@@ -121,6 +123,9 @@ class Sampler:
         self._resources.update(changed_resources := sample.get("resources") or {})
         if resources := self._resources if is_key_frame else changed_resources:
             event["resources"] = dict(resources)
+        changed_usage = self._usage.update(sample.get("usage") or {})
+        if usage := self._usage.latest if is_key_frame else changed_usage:
+            event["usage"] = dict(usage)
         return event
 
     def add_log_line(

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from runner.evidence.findings.evidence import NodeEvidence, Observed
 from runner.evidence.findings.spans import Span, Spans
-from runner.evidence.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS
+from runner.evidence.observed.builtin_facts import FINALITY_LAG, MEASURED_FACTS
 from runner.evidence.observed.node_states import State
 from runner.evidence.observed.snapshot import NodeView
 from runner.evidence.observed.visibility import exceeds_resolution
@@ -30,8 +30,8 @@ def derived_from(view: Instant, fact: str) -> str:
 
 
 def is_measured(view: Instant, fact: str) -> bool:
-    """Return whether a fact is read from a node's processes, so that it needs no response."""
-    return fact in RESOURCE_FACTS and view.memory.is_built_in(fact)
+    """Return whether a fact is measured on a node's host, so that it needs no response."""
+    return fact in MEASURED_FACTS and view.memory.is_built_in(fact)
 
 
 def source_of(view: Instant, fact: str) -> str:
@@ -43,11 +43,12 @@ def unobserved(view: Instant, facts: Sequence[str]) -> Mapping[str, NodeEvidence
     """Return the nodes whose latest values of ``facts`` are no evidence about this instant, and why."""
     silent: Iterable[NodeView] = view.now.unresponsive
     if silent and facts and all(is_measured(view, fact) for fact in facts):
-        values = view.memory.series(facts[0])
+        series = [view.memory.series(fact) for fact in facts]
         silent = (
             n
             for n in silent
-            if n.answers is None or n.name not in values or not values[n.name].at(view.now.t)
+            if n.answers is None
+            or any(n.name not in values or values[n.name].at(view.now.t) is None for values in series)
         )
     return outdated(view, facts) | {node.name: no_response(node) for node in silent}
 

@@ -20,7 +20,7 @@ from runner.evidence.finality.blocks.points import EMPTY, Point, point_of
 from runner.evidence.finality.blocks.stray_heads import Stray, StrayHeads
 from runner.evidence.findings.evidence import Observed
 from runner.evidence.observed.block_interval import Interval, IntervalEstimator
-from runner.evidence.observed.builtin_facts import RESOURCE_FACTS, UNITS
+from runner.evidence.observed.builtin_facts import COUNTER_FACTS, UNITS, measurements
 from runner.evidence.observed.layers import Layers
 from runner.evidence.observed.log_index import LogIndex
 from runner.evidence.observed.node_states import NodeStates
@@ -270,21 +270,21 @@ class FactHistory:
         """Return whether a fact is one of the unreserved built-in facts, and no query replaces it."""
         return fact in UNITS and fact not in self.known and fact not in self.layers.declared_facts
 
-    def record_resources(self, t: float, changes: Mapping[str, Sequence[int] | None]) -> None:
-        """Record the ``resources`` of a sample. They are no response, so they stay out of ``known``."""
-        for index, fact in enumerate(RESOURCE_FACTS):
-            if not self.is_built_in(fact) or fact not in (self._tracked_facts or RESOURCE_FACTS):
+    def record_measurements(self, t: float, sample: Mapping[str, Any]) -> None:
+        """Record the measured facts of a sample. They are no response, so they stay out of ``known``."""
+        for fact, rows, index in measurements(sample):
+            if not self.is_built_in(fact) or fact not in (self._tracked_facts or UNITS):
                 continue
-            column = self._columns.setdefault(fact, Column())
+            column = self._columns.setdefault(fact, Column(is_counter=fact in COUNTER_FACTS))
             for memory in self.by_layer.values():
                 memory._columns[fact] = column
-            for node, values in changes.items():
-                if values is None:
+            for node, row in rows.items():
+                if row is None or row[index] is None:
                     column.gone(t, node)
                     continue
-                for _, previous in column.record(t, values[index], (node,)):
+                for _, previous in column.record(t, row[index], (node,)):
                     for memory in self.with_layers():
-                        memory._record_decrease(t, node, fact, f"fell from {previous:g} to {values[index]:g}")
+                        memory._record_decrease(t, node, fact, f"fell from {previous:g} to {row[index]:g}")
 
     def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
         """Record the facts of each node's log lines, in order and just before the sample at ``t``."""

@@ -21,7 +21,7 @@ LATE_S = 2.0
 """How long a round waits for a host's sample."""
 SAME_ROUND = 0.6
 """The fraction of the sampling interval within which the hosts' samples of one round begin."""
-CHANGES = ("bodies", "dispatched", "stamps", "processes", "born", "resources")
+CHANGES = ("bodies", "dispatched", "stamps", "processes", "born", "resources", "usage")
 """Per-node sample fields that are sent only when they change."""
 BY_QUERY_KEY = ("heights", "amend")
 """Requests that address queries by their keys."""

@@ -50,6 +50,7 @@ class SampleEvent(FromHost):
     processes: NotRequired[Mapping[str, str]]
     born: NotRequired[Mapping[str, float | None]]
     resources: NotRequired[Mapping[str, Sequence[int] | None]]
+    usage: NotRequired[Mapping[str, Sequence[float | None]]]
 
 
 class StopSampleEvent(Stamped):

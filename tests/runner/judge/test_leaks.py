@@ -182,7 +182,7 @@ def test_a_node_that_a_later_step_restarts_has_no_leak():
     world = World(
         NODES,
         lambda t, node: "refused" if node == "n2" and 15 < t < 50 else chain(t),
-        resources=lambda t, node: [0, 0, 0] if node == "n2" and 15 < t < 50 else [2**20, 10, 10],
+        resources=lambda t, node: None if node == "n2" and 15 < t < 50 else [2**20, 10, 10],
     )
     journal = Journal(world, 70).split(8, 10, SIDES)
     journal.step("later", "restart", 15, 15, targets=["n2"], claims=("restarted",))

@@ -174,6 +174,17 @@ def _packed_addresses(node: WatchedNode) -> set[bytes]:
     }
 
 
+def own_datagrams() -> list[list[bytes]]:
+    """Return alternative nftables matches for UDP datagrams, except Seatrial's port probes."""
+    register, udp = nft.REG32_00, nft.is_transport(socket.IPPROTO_UDP)
+    load_length = nft.load_transport(offset=4, length=2, register=register)
+    load_prefix = nft.load_transport(offset=8, length=len(PROBE_PREFIX), register=register)
+    with_other_prefix = [*udp, load_prefix, nft.differs(register, PROBE_PREFIX)]
+    # A datagram of at most 11 (0x0b) bytes has no room for the 4-byte prefix after its 8-byte header.
+    too_short_for_prefix = [*udp, load_length, nft.between(register, b"\0\0", b"\0\x0b")]
+    return [with_other_prefix, too_short_for_prefix]
+
+
 def _selectors(*, attempts: bool) -> list[list[bytes]]:
     """Return alternative nftables matches for the nodes' own packets, as opposed to Seatrial's port probes.
 
@@ -181,22 +192,13 @@ def _selectors(*, attempts: bool) -> list[list[bytes]]:
     """
     register = nft.REG32_00
 
-    def protocol(number: int) -> list[bytes]:
-        return [nft.load_meta(nft.META_L4PROTO, register), nft.same(register, bytes([number]))]
-
     def tcp_flag(flag: bytes) -> list[bytes]:
         load_flags = nft.load_transport(offset=13, length=1, register=register)
         is_set = [load_flags, nft.masked(register, flag), nft.same(register, flag)]
-        return [*protocol(socket.IPPROTO_TCP), *is_set]
+        return [*nft.is_transport(socket.IPPROTO_TCP), *is_set]
 
-    udp = protocol(socket.IPPROTO_UDP)
-    load_udp_length = nft.load_transport(offset=4, length=2, register=register)
-    load_udp_prefix = nft.load_transport(offset=8, length=len(PROBE_PREFIX), register=register)
     load_tcp_header_length = nft.load_transport(offset=12, length=1, register=register)
-    udp_with_other_prefix = [*udp, load_udp_prefix, nft.differs(register, PROBE_PREFIX)]
-    # A datagram of at most 11 (0x0b) bytes has no room for the 4-byte prefix after its 8-byte header.
-    udp_too_short_for_prefix = [*udp, load_udp_length, nft.between(register, b"\0\0", b"\0\x0b")]
-    selectors = [udp_with_other_prefix, udp_too_short_for_prefix, tcp_flag(_PUSH)]
+    selectors = [*own_datagrams(), tcp_flag(_PUSH)]
     if attempts:
         # The kernel's SYNs always have TCP options, whereas a probe's SYN has none.
         selectors.append([*tcp_flag(_SYN), load_tcp_header_length, nft.differs(register, _NO_TCP_OPTIONS)])

@@ -383,7 +383,7 @@ class Sockets:
         exact: set[End] = set()
         if self._nodes.aliases:
             unmatched = [
-                end for end in unmatched if not self._resolve_alias(end, nodes[end.node], ends, exact)
+                end for end in unmatched if not self.resolve_alias(end, nodes[end.node], ends, exact)
             ]
         self._exclude_probe_connections(ends, unmatched)
         remote = {watched.index: watched.name for watched in self._nodes.remote.values()}
@@ -391,7 +391,7 @@ class Sockets:
             at, nodes, ends, listening, remote_nodes=remote, unmatched_endpoints=unmatched, exact_ends=exact
         )
 
-    def _resolve_alias(
+    def resolve_alias(
         self, end: UnmatchedEndpoint, node: WatchedNode, ends: dict[End, tuple[int, int]], exact: set[End]
     ) -> bool:
         """Add an endpoint to ``ends`` if its remote address is an alias of a node. Return whether it is."""

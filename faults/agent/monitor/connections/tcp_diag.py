@@ -12,6 +12,7 @@ import struct
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
+from faults.agent.kernel.syscalls import attach_filter
 from faults.agent.monitor.connections.nat_matching import UnmatchedEndpoint
 from faults.agent.protocol.reply import Refused
 from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
@@ -25,6 +26,8 @@ _INFO = 2  # INET_DIAG_INFO
 _MESSAGE_HEADER = struct.Struct("=IH10x")  # nlmsghdr: length, type
 _SOCKET = struct.Struct("=xBxx2s2s16s16s32x")  # inet_diag_msg: state, ports, addresses
 _SOCKET_WITH_INODE = struct.Struct("=xBxx2s2s16s16s28xI")  # the same with the inode
+_SOURCE_OFFSET = 24  # of the source address in a message
+_DESTROY_GROUPS = 0b101  # SKNLGRP_INET_TCP_DESTROY and SKNLGRP_INET6_TCP_DESTROY
 _ATTRIBUTE = struct.Struct("=HH")
 _MESSAGE_HEADER_BYTES = _MESSAGE_HEADER.size
 _IDLE_AND_ACKED = struct.Struct("=I60xQ")  # tcp_info from tcpi_last_ack_recv (ms) to tcpi_bytes_acked
@@ -137,6 +140,28 @@ def open_diag_socket(nodes: WatchedNodes, node: WatchedNode) -> socket.socket:
     return sock
 
 
+def open_destroy_socket(nodes: WatchedNodes, node: WatchedNode) -> socket.socket:
+    """Subscribe to the TCP sockets that the kernel destroys in the node's namespace, as ``ss -E`` does.
+
+    Sockets from an address to itself, such as those of polls and workloads, are dropped in the kernel.
+    """
+    sock = nodes.open(node, socket.AF_NETLINK, socket.SOCK_RAW, NETLINK_SOCK_DIAG)
+    program = []
+    for word in range(4):
+        source = _SOURCE_OFFSET + 4 * word
+        # ld [source]; tax; ld [target]; jeq x, or else jump to the last instruction
+        program += [(0x20, 0, 0, source), (0x07, 0, 0, 0), (0x20, 0, 0, source + 16)]
+        program.append((0x1D, 0, 4 * (3 - word) + 1, 0))
+    try:
+        attach_filter(sock, [*program, (0x06, 0, 0, 0), (0x06, 0, 0, 0xFFFF)])  # ret: drop; ret: accept
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
+        sock.bind((0, _DESTROY_GROUPS))
+    except OSError:
+        sock.close()
+        raise
+    return sock
+
+
 def dump(
     sock: socket.socket,
     buffer: bytearray,
@@ -167,7 +192,7 @@ def dump(
     _request_dump(
         sock,
         buffer,
-        lambda length: _parse_endpoints(buffer, length, own, index, ends, listening, strange, strays),
+        lambda length: parse_endpoints(buffer, length, own, index, ends, listening, strange, strays),
         request,
     )
 
@@ -202,7 +227,7 @@ def _request_dump(
         ) from None
 
 
-def _parse_endpoints(
+def parse_endpoints(
     buffer: bytearray,
     length: int,
     node_index: int,

@@ -31,7 +31,7 @@ def _attribute_pattern(length: int, kind: int) -> bytes:
 
 
 def _element_pattern(key_length: int) -> re.Pattern[bytes]:
-    """Build the regular expression that captures each element's key and packet count in a netlink set dump.
+    """Build the regular expression that captures each element's key, bytes and packets in a netlink set dump.
 
     A generic attribute parser is several times slower. In an element's counter, the attribute types
     (``kind``) are 1 for bytes, 2 for packets and 3 for padding; the key's value has type 1.
@@ -40,7 +40,7 @@ def _element_pattern(key_length: int) -> re.Pattern[bytes]:
     # The wildcards skip the attribute headers around the expression's name.
     expression_name = b".{8,16}?counter\0.{4}"
     optional_padding = b"(?:%s)?" % _attribute_pattern(0, kind=3)
-    byte_count = optional_padding + _attribute_pattern(8, kind=1) + b".{8}"
+    byte_count = optional_padding + _attribute_pattern(8, kind=1) + b"(.{8})"
     packet_count = optional_padding + _attribute_pattern(8, kind=2) + b"(.{8})"
     return re.compile(key + expression_name + byte_count + packet_count, re.DOTALL)
 
@@ -120,12 +120,22 @@ class UdpCounters:
 
         The first call for a version starts counting.
         """
+        return [(key, packets) for key, _, packets in self._dump(version)]
+
+    def read_sizes(self, version: int) -> list[tuple[bytes, int, int]]:
+        """Like ``read``, but return each flow's key, bytes (with headers) and packets."""
+        return [
+            (key, int.from_bytes(size, "big"), int.from_bytes(packets, "big"))
+            for key, size, packets in self._dump(version)
+        ]
+
+    def _dump(self, version: int) -> list[tuple[bytes, bytes, bytes]]:
         if version not in self._versions:
             self._nft.commit(self._commands(version))
             self._versions.add(version)
         family, _, _, _ = _VERSIONS[version]
         dump = b"".join(self._nft.dump_set(self._name, "flows", family=family))
-        flows: list[tuple[bytes, bytes]] = _ELEMENT_PATTERNS[version].findall(dump)
+        flows: list[tuple[bytes, bytes, bytes]] = _ELEMENT_PATTERNS[version].findall(dump)
         if len(flows) >= MAX_FLOWS:
             raise OSError(errno.ENOSPC, f"there are more than {MAX_FLOWS} flows")
         if not flows and b"counter\0" in dump:

@@ -63,7 +63,7 @@ class UdpFlows:
         self._listening: Mapping[str, list[int]] = {}
         """Node → its listening TCP ports."""
         self._counting = False
-        self.unidentified = UnidentifiedFlows(nodes, self._owners_of)
+        self.unidentified = UnidentifiedFlows(nodes, self.owners_of)
         self.configure(None)
         nodes.on_change(self._release)
 
@@ -244,8 +244,8 @@ class UdpFlows:
         source_address, source_port = self._nodes.untranslated(
             receivers[0], port, source_address, source_port
         )
-        sources = self._owners_of(source_address, source_port)
-        targets = [node for node in self._owners_of(address, port) if node in receivers]
+        sources = self.owners_of(source_address, source_port)
+        targets = [node for node in self.owners_of(address, port) if node in receivers]
         # Every candidate node at either end of the flow, with the port that the flow uses there.
         ends = [*((node, source_port) for node in sources), *((node, port) for node in targets)]
         if not sources or not targets:
@@ -304,7 +304,7 @@ class UdpFlows:
             )
             self._ambiguous.setdefault(node, text)
 
-    def _owners_of(self, address: bytes, port: int) -> list[WatchedNode]:
+    def owners_of(self, address: bytes, port: int) -> list[WatchedNode]:
         """Return the nodes to which one end of a UDP flow may belong, given its packed IP address and port.
 
         Several nodes can share an address. If some of them declare this port, return only those.

@@ -11,11 +11,11 @@ If a firewall drops such packets, only the probes of another protocol or directi
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import socket
 import struct
 from typing import NamedTuple
 
+from faults.agent.kernel.syscalls import attach_filter
 from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
 TCP, UDP = int(socket.IPPROTO_TCP), int(socket.IPPROTO_UDP)
@@ -26,7 +26,6 @@ PROBE_PREFIX = b"SeaT"
 SYN, _ACK = 0x02, 0x10
 _IP_PKTINFO, _SO_RCVBUFFORCE = 8, 33
 _BUFFER = 4 << 20
-_ATTACH_FILTER = 26  # SO_ATTACH_FILTER
 _CORRUPTION_MASK = 0x5A5A
 MOST = 60 + 20 + 64
 """The maximum packet size in bytes, including headers."""
@@ -139,18 +138,13 @@ def _attach_probe_filter(sock: socket.socket, protocol: int, prefix: bytes) -> N
     load = [(0x20, 0, 0, offset)]  # ld [offset]
     if sock.family == socket.AF_INET:
         load = [(0xB1, 0, 0, 0), (0x40, 0, 0, offset)]  # ldx 4*([0]&0xf); ld [x + offset]
-    # An instruction is (opcode, jump if true, jump if false, constant).
     program = [
         *load,
         (0x15, 0, 1, prefix_word),  # jeq: skip the next instruction unless the payload has the prefix
         (0x06, 0, 0, 0xFFFF),  # ret: accept the packet
         (0x06, 0, 0, 0),  # ret: drop it
     ]
-    bytecode = ctypes.create_string_buffer(
-        b"".join(struct.pack("=HBBI", *instruction) for instruction in program)
-    )
-    sock_fprog = struct.pack("@HP", len(program), ctypes.addressof(bytecode))
-    sock.setsockopt(socket.SOL_SOCKET, _ATTACH_FILTER, sock_fprog)
+    attach_filter(sock, program)
 
 
 def _family(address: str) -> socket.AddressFamily:
