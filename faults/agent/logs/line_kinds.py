@@ -9,9 +9,10 @@ MESSAGE_CHARS = 300
 """Only this much of a message is examined."""
 NO_MESSAGE = "(no message)"
 _MIN_WORDS = 3
-"""A shorter text before a colon or a field says too little to stand for the line."""
+"""A shorter text before a cause or a field says too little to stand for the line."""
 _WORD = re.compile(r"[^\W\d_]{2,}")
-_COMPONENT = re.compile(r"^[\w./-]+: +(?=\W*[^\W\d]+ )")
+_COMPONENT = re.compile(r"^[\w./-]+: +(?=\W*[^\W\d][^\s\d]* )")
+_CAUSE_BEGINS = re.compile(r"(?=: | \()")
 _FIELD = re.compile(r'(?<![^\s(,])[\w.-]+=(?:"(?:[^"\\]|\\.)*"?|\S*)')
 _FIELDS_BEGIN = re.compile(r"[\s(,]+[\w.-]+=|\s\{\"|\s\s|\t")
 _QUOTED = re.compile(r""""(?:[^"\\]|\\.)*"?|(?<!\w)'[^']*'(?!\w)|`[^`]*`""")
@@ -29,7 +30,7 @@ _SEQUENCE = re.compile(r"\(#\)|#(?:[\s,;|/-]*#|\s(?:[nuµm]?s|[kmgt]?i?b)\b)+")
 def kind_of(message: str) -> str:
     """Return a message in lower case, with ``#`` for its variable parts, and without its fields and cause.
 
-    The cause after a colon is left out, as a structured logger would have put it into a field. So
+    A cause after a colon or in parentheses is left out, as a structured logger would put it into a field. So
     ``Dial of 10.0.0.2:80 failed: timeout`` and ``dial of n3 failed  err=EOF`` are both ``dial of # failed``.
     """
     text = _COMPONENT.sub("", message[:MESSAGE_CHARS].strip().partition("\n")[0].lower())
@@ -41,8 +42,8 @@ def kind_of(message: str) -> str:
         text = _STRUCTURE.sub(" # ", text)
     text = re.split(r"[{\[]", text, maxsplit=1)[0]  # a structure that is cut off, or nested too deeply
     kind = ""
-    for clause in text.split(": "):
-        kind += (": " if kind else "") + _VARIABLE.sub("#", clause)
+    for clause in _CAUSE_BEGINS.split(text):
+        kind += _VARIABLE.sub("#", clause)
         if len(_WORD.findall(kind)) >= _MIN_WORDS:
             break
     kind = " ".join("".join(char if char.isprintable() else " " for char in kind).split())

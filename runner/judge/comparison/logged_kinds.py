@@ -59,7 +59,8 @@ class LoggedKinds:
     def is_read(self, node: str, since: float, until: float) -> bool:
         """Return whether a node's log was followed throughout an interval."""
         losses = (loss for loss in self._logs.losses.get(node, ()) if loss.pattern is None)
-        has_gap = any(loss.start < until and since < loss.end for loss in losses)
+        # A rotation by copytruncate loses a few lines at most, and so no kind that recurs.
+        has_gap = any(loss.start < until and since < loss.end and loss.cause != "copied" for loss in losses)
         return self._logs.read_until.get(node, since) >= until and not has_gap
 
     def is_sampled(self, node: str, since: float, until: float) -> bool:

@@ -9,6 +9,8 @@ from faults.agent.logs.kind_counts import MAX_BYTES, MAX_KINDS, KindCounts
 from faults.agent.logs.line_kinds import MAX_CHARS, kind_of
 from faults.agent.logs.line_matching import Block, Interval
 from runner.engine.observe.log_kinds import LogSlices
+from runner.networks.agents.redaction import parse
+from runner.redaction import IN_LOGS, REGISTRY
 
 T = "2027-01-05T22:17:01.123Z"
 FORMATS = {
@@ -49,7 +51,7 @@ def journaled(*lines, names=("n1",)):
     counts = KindCounts()
     for text in lines:
         counts.add("n1", Block(text.encode(), Interval(99.0, 99.5), set(), framed=" stderr " in text))
-    return LogSlices(names).of("n1", counts.report(100.0)["n1"], 10.0)
+    return LogSlices(names).of("n1", parse(json.dumps(counts.report(100.0)).encode())["n1"], 10.0)
 
 
 def kinds(*lines, **options):
@@ -100,7 +102,7 @@ def test_word_in_a_line_without_a_level_is_no_level(line):
         ),
         ("votes of # are missing", ["votes of [a b] are missing", "votes of v1, v2, v3 are missing"]),
         ("stopping peer", ["Stopping Peer{MConn{a} out}", "stopping peer id=a reason=no response"]),
-        ("cannot reach the peer", ["p2p: cannot reach the peer: timeout", "cannot reach the peer: refused"]),
+        ("cannot reach the peer", ["p2p: cannot reach the peer: timeout", "cannot reach the peer (refused)"]),
         ("no quorum", ["height=5 no quorum", "no quorum (height=6)"]),
     ],
 )
@@ -111,6 +113,13 @@ def test_variable_parts_are_no_part_of_a_kind(kind, messages):
 def test_names_of_nodes_are_masked_also_without_a_digit():
     lines = "ERROR alice is not voting", "ERROR bob is not voting"
     assert kinds(*lines, names=("alice", "bob")) == [("error", "is not voting", 2)]
+
+
+@pytest.mark.parametrize("secrets", [REGISTRY, IN_LOGS])
+def test_neither_kind_nor_example_has_a_part_of_a_secret(secrets):
+    secrets.add("Correct Horse 42 Staple")
+    part = json.dumps(journaled("ERROR login with Correct Horse 42 Staple failed")).lower()
+    assert ("login with" in part, "horse" in part) == (True, False)
 
 
 def test_long_line_has_a_short_printable_kind():

@@ -58,6 +58,16 @@ def log(tmp_path):
     followed.loop.close()
 
 
+def test_kinds_of_line_are_counted_only_on_request(log):
+    log.write(b"ERROR block 1 is bad\n")
+    log.read()
+    log.tail.follow({"n1": str(log.path)}, {}, kinds=True)
+    log.write(b"ERROR block 2 is bad\nINFO all is well\nERROR block 3 is bad\n")
+    log.read()
+    (nodes,) = log.values("log_kinds", "nodes")
+    assert (nodes["n1"]["lines"], [one["count"] for one in nodes["n1"]["kinds"]]) == (3, [2])
+
+
 @pytest.mark.parametrize(
     ("pattern", "pieces"),
     [
