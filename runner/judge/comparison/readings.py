@@ -8,7 +8,6 @@ from statistics import median
 from typing import Any
 
 from runner.evidence.findings.spans import Span
-from runner.evidence.observed.builtin_facts import RESOURCE_FACTS
 from runner.evidence.observed.graph_algorithms import neighbours
 from runner.evidence.observed.time_series import Series
 from runner.judge.comparison.sides import Side
@@ -18,20 +17,6 @@ from runner.state.history import History
 from runner.state.index import JournalIndex
 from runner.state.occurrences import Event
 
-FACTS = frozenset(
-    [
-        "height",
-        "head",
-        "finalized",
-        "finalized_slot",
-        *RESOURCE_FACTS,
-        "cpu_time",
-        "bytes_sent",
-        "disk_usage",
-        "disk_written",
-        "log_size",
-    ]
-)
 READ_S = 2.0
 """Counters are read at least this often, and recorded when they change."""
 
@@ -40,7 +25,7 @@ class Readings:
     """The history of the measured facts, the nodes' degrees, and how long each round of polls took."""
 
     def __init__(self, scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -> None:
-        history = History(index, FACTS, groups=declarations(scenario.network))
+        history = History(index, groups=declarations(scenario.network))
         nodes = tuple(node.name for node in index.nodes if not node.helper)
         self.memory = history.memory
         self.degrees = {node: Series[float]() for node in nodes}
