@@ -135,7 +135,7 @@ class Comparison:
     size: float | None = None
     """What a waiver must accept: the ``ratio``, or else the excess in ``unit``. None for a ``Change``."""
     fields: tuple[str, ...] = ()
-    """The fields of an answer that changed in a way that refuses."""
+    """The fields of an answer that changed in a way that refuses. Among them, "" is the whole answer."""
     trials: tuple[str, ...] = field(default=(), compare=False)
     """The run folders that measured it."""
     repeat: Design | None = None

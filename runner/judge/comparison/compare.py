@@ -50,6 +50,9 @@ def compare(scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -
     if not (design := _design(periods, scenario, index)):
         return None
     trial = ComparedTrial(scenario, index, design, periods, events)
+    if design == "periods" and periods[0].candidate:
+        early = Examined("block_time", problem="the halt came before any period; schedule it later")
+        return TrialComparison(design, *release_names(trial, events["programs"]), examined=(early,))
     outcomes = list(_measure(trial, readings))
     changes, examined = error_line_changes(trial)
     outcomes += examined
@@ -68,7 +71,8 @@ def _design(periods: list[Period], scenario: Scenario, index: JournalIndex) -> D
     first = next((period for period in periods if period.candidate), None)
     if first and first.previous & versioned:
         return "halves"
-    return "periods" if first and not periods[0].candidate else None
+    has_halt = any(getattr(step.fault, "upon", None) for step in scenario.timeline)
+    return "periods" if first and (has_halt or not periods[0].candidate) else None
 
 
 def _measure(trial: ComparedTrial, readings: Readings) -> Iterator[Outcome]:

@@ -35,8 +35,8 @@ def pool_changes(
             listed.append(changes[0])
             continue
         votes: dict[Design, list[Vote]] = {}
-        for finding, fields in zip(findings, refusing, strict=True):
-            votes.setdefault(finding.design, []).append("yes" if field in fields else "no")
+        for finding, own in zip(findings, refusing, strict=True):
+            votes.setdefault(finding.design, []).append("yes" if field in own else "no")
         is_certain = any(one.refuses and one.is_certain for one in changes)
         outcome = ("different", None) if is_certain else conclude(votes, trials)
         if outcome[0] != "same":
@@ -44,6 +44,7 @@ def pool_changes(
     if listed and not by_status:
         by_status["listed", None], listed = listed, []
     for (status, repeat), changes in by_status.items():
+        fields = {change.field for change in changes if change.refuses}
         yield Comparison(
             KINDS[measure],
             measure,
@@ -51,7 +52,7 @@ def pool_changes(
             status,
             title=of if measure != ERROR_LINE else f"new {changes[0].what} line",
             text=_joined(change.text for change in (*changes, *listed)),
-            fields=tuple(sorted(change.field for change in changes if change.refuses and change.field)),
+            fields=tuple(sorted(fields)) if any(fields) else (),
             trials=tuple(one.run for one in findings if one.changes),
             repeat=repeat,
         )
