@@ -61,6 +61,7 @@ class GateResult(CampaignResult, Gate):
     def __init__(self, folder: Path, data: Mapping[str, Any], *, is_complete: bool) -> None:
         self.folder, self.data, self.ended_by = folder, data, str(data["ended_by"])
         self.decision, self.reasons = data["answer"], tuple(data["reasons"])
+        self.comparisons = tuple(data.get("comparisons", ()))
         self.exit_code = CODES[self.decision]
         # A fault left behind overrides any decision. An incomplete gate is aborted, unless it has failed.
         if any(trial["exit_code"] == exit_codes.NOT_HEALED for trial in data["trials"]):
@@ -169,7 +170,8 @@ def gate(
         if stored and data["answer"] == "launch" and len(data["trials"]) == earlier_count:
             output.warn("no trial was left to run; the decision is about the recorded inputs")
         if session.exports:
-            session.exports.emit("gate", {name: data[name] for name in ("gate", "answer", "reasons")})
+            keys = ("gate", "answer", "reasons", "compared", "comparisons")
+            session.exports.emit("gate", {key: data[key] for key in keys if key in data})
     return session.finish(_complete(folder.path, data, signing_key, commands))
 
 
@@ -204,7 +206,14 @@ def _run(
         # because it is invalid cannot be repaired by more trials, so it is stored as over instead.
         stopped_as_invalid = scheduler.ended_by == scheduler.decision().invalid
         ended_by = "" if stopped_as_invalid else scheduler.ended_by
-        data = to_json(gate, final.decision, final.history.results, is_over=not ended_by, ended_by=ended_by)
+        data = to_json(
+            gate,
+            final.decision,
+            final.history.results,
+            is_over=not ended_by,
+            ended_by=ended_by,
+            again=commands.resume(),
+        )
         folder.store(data)
         RunDirectory(folder.path).write(folder.path / "summary.md", markdown(data, folder.path))
     except GateFolderError as error:

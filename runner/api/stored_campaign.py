@@ -189,12 +189,18 @@ def _as_input_error() -> Iterator[None]:
 
 
 class Gate(Campaign):
-    """A gate's trials, its ``decision`` and its ``reasons``. It is true only for ``launch``."""
+    """A gate's trials, its ``decision`` and its ``reasons``. It is true only for ``launch``.
+
+    ``comparisons`` has the entries of that key in ``gate.json``: how the candidate differs from the previous
+    version.
+    """
 
     def __init__(self, folder: Path, decision: Decision) -> None:
         super().__init__(folder)
         self.decision: GateOutcome = decision.answer
         self.reasons = decision.reasons
+        compared = decision.differences.to_json()["comparisons"] if decision.differences else ()
+        self.comparisons: tuple[Mapping[str, Any], ...] = tuple(compared)
 
     def __bool__(self) -> bool:
         return self.decision == "launch"

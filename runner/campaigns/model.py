@@ -15,7 +15,9 @@ from runner.records.blind_spots import BlindSpot, Incident
 from runner.records.built_in_rules import BuiltInRules
 from runner.records.comparison import Design, TrialComparison
 from runner.records.containers import ContainerFailure
+from runner.records.difference_waivers import DifferenceWaiver
 from runner.records.gate_gaps import Gap
+from runner.records.pasted_lines import ListPlace
 from runner.records.standard_checks import AppliedWaiver, NotChecked
 from runner.records.stops import StopOutcome, StopVerdict
 
@@ -56,7 +58,8 @@ class Series:
     """The steps that replace those of the file, for each role in which the scenario can run."""
     caveats: tuple[str, ...] = field(default=(), kw_only=True)
     compares: Design | None = field(default=None, kw_only=True)
-    """How its trials compare the candidate with the previous version, if they do."""
+    """How its trials compare the candidate with the previous version, if they do. With ``times`` 0, it
+    runs only to confirm a suspicion."""
 
     def overrides(self, role: TrialRole | None = None) -> dict[str, str]:
         """Return the ``sets`` with the timeline for a role, by default the series' own."""
@@ -169,10 +172,13 @@ class Gate:
     """Whether ``--jobs`` defaults to ``auto``."""
     gaps: tuple[Gap, ...] = field(default=(), kw_only=True)
     """What the files alone show that a candidate's gate cannot test. It then injects no fault."""
+    accept: tuple[DifferenceWaiver, ...] = field(default=(), kw_only=True)
+    """The network's waivers of differences from the previous version."""
+    accept_place: ListPlace = field(default=ListPlace(), kw_only=True)
 
     def trials(self) -> int:
         """Return the total number of planned trials."""
-        return sum(s.times + self.undisturbed for s in self.series)
+        return sum(s.times + self.undisturbed for s in self.series if s.times)
 
     def trial(
         self, series: Series, number: int, undisturbed: bool = False, *, role: TrialRole | None = None

@@ -6,6 +6,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from math import inf
 from pathlib import Path
+from typing import Any
 
 from runner.campaigns import resume
 from runner.campaigns.gate.candidate.regressions import first_failures
@@ -13,6 +14,7 @@ from runner.campaigns.gate.candidate.rules import is_futile
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.gate.state import decision_of
+from runner.campaigns.gate.tally import short_list
 from runner.campaigns.gate.trial_order import remaining_trials
 from runner.campaigns.model import Baseline, Gate, GateTrial, Result, Series, TrialRole
 from runner.campaigns.trials.history import Entry, History
@@ -27,6 +29,9 @@ from runner.engine.run import RunOptions
 from runner.engine.trial_request import TrialRequest
 from runner.records.exit_codes import BAD_INPUT
 from runner.records.run_directory import folder_name
+from runner.reports.digest import comparisons
+from runner.reports.digest.model import Item, Mark
+from runner.reports.digest.text import LOG_WIDTH, item_lines
 
 TIME_LIMIT_REACHED = "the time limit was reached"
 DECISION_FINAL = "the decision is final"
@@ -126,6 +131,7 @@ class CampaignScheduler:
             on_result=self._on_result,
         )
         self._decision = decision_of(gate, History(), baseline)
+        self._announced: set[tuple[str, ...]] = set()
         self.ended_by = ""
         """Why the session ended before all required trials had run."""
 
@@ -146,15 +152,14 @@ class CampaignScheduler:
             pool.processes = self._open_processes()
             pool.recover()
             self._update_decision()
+            self._new_differences()  # an earlier session has printed them
             with pool.processes:
                 # Trials inherit the lock, so that a resume waits for any that outlive this process.
                 pool.processes.inherited = (lock,)
                 while self._step(pool.processes):
                     self._wait()
                     self.ended_by = pool.failure or self.ended_by
-            if self._decision.answer == "do not launch" and not (
-                self.ended_by or pool.processes.is_signalled
-            ):
+            if self._decision.is_refused_by_trials and not (self.ended_by or pool.processes.is_signalled):
                 self._repeat_on_previous(lock)
         return self._decision
 
@@ -231,13 +236,40 @@ class CampaignScheduler:
         pool = self._pool
         if self._gate.gaps:  # one trial is enough to find the other gaps
             waiting = waiting[: not pool.running]
+        urgent = {tally.series.name for tally in self._decision.tallies if tally.needs_further_trial}
         for trial in waiting:
             network = self._series[trial.series].network_key  # trials that share a network run in turn
-            if pool.has_room(network, trial.series):
-                pool.offer(trial, self._request(trial), network)
+            has_started = pool.has_room(network, trial.series) and pool.offer(
+                trial, self._request(trial), network
+            )
+            if trial.series in urgent:
+                if not has_started:  # smaller trials must not keep taking its place
+                    break
+                self._pool.note(f"starting {trial}, {self._purpose(trial)}")
         self.ended_by = pool.failure  # empty unless the pool cannot continue, as after a failed reset
         if any(trial not in pool.running for trial in waiting):
             processes.prestart()
+
+    def _comparisons(self) -> list[dict[str, Any]]:
+        return self._decision.differences.to_json()["comparisons"] if self._decision.differences else []
+
+    def _purpose(self, trial: GateTrial) -> str:
+        """Say why a series that compares the versions gets a further trial."""
+        assert self._decision.differences is not None
+        if trial.series not in self._decision.differences.confirming:
+            return "because its last trial missed an undisturbed period"
+        design = self._series[trial.series].compares
+        suspicions = (comparisons.label(one) for one in self._comparisons() if one["repeat"] == design)
+        return f"to confirm a suspected difference: {short_list(list(dict.fromkeys(suspicions)))}"
+
+    def _new_differences(self) -> list[Item]:
+        """Return the differences that have been confirmed since the last call."""
+        new = []
+        for one in (one for one in self._comparisons() if one["status"] == "different"):
+            if (key := (one["measure"], one["of"], *one["fields"])) not in self._announced:
+                self._announced.add(key)
+                new.append(Item(Mark.FAILED, comparisons.statement(one)))
+        return new
 
     def _pending_trials(self) -> list[GateTrial]:
         """Return the trials that have yet to start, and set ``ended_by`` if the time limit has passed."""
@@ -297,6 +329,8 @@ class CampaignScheduler:
             return
         if not (entry.is_interrupted or result.gaps):  # the decision follows, and gives the gaps
             self._on_trial(result)
+        for line in item_lines(self._new_differences(), LOG_WIDTH):
+            self._pool.note(line)
         if result.trial.role == "previous":
             return
         if result.exit_code == BAD_INPUT and not result.counts:

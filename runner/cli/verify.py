@@ -161,6 +161,9 @@ def _format_result(
     for label, row, ran_as in rows:
         sha256 = row.sha256 or "(hash unknown)"
         lines.append(f"  {label} {row.name}  {sha256}  {count(row.runs, 'run')}{ran_as}")
+    for waiver in stored_manifest.accepted:
+        name = f"{waiver.difference} of {waiver.of}" if waiver.of else waiver.difference
+        lines.append(f"  accepted {name} against {waiver.previous} ({waiver.found}): {waiver.reason}")
     lines += footnotes
     if signer is None:
         return [*lines, "not signed: anyone who can modify the folder can also modify its manifest"]

@@ -223,9 +223,11 @@ def _campaign_notice(event: Event) -> Notice:
         reason = str(event["why"])
         return notice("stopped", f"no further trials: {reason}", why=reason)
     name, answer, reasons = str(event["gate"]), str(event["answer"]), [str(text) for text in event["reasons"]]
-    return notice(
-        "gate", f"{name}: {answer}: {'; '.join(reasons)}", gate=name, answer=answer, reasons=reasons
-    )
+    compared = {key: event[key] for key in ("compared", "comparisons") if key in event}
+    text = f"{name}: {answer}: {'; '.join(reasons)}"
+    if (versions := compared.get("compared")) and versions["previous"]:
+        text = f"{name} ({versions['candidate']} against {versions['previous']}){text.removeprefix(name)}"
+    return notice("gate", text, gate=name, answer=answer, reasons=reasons, **compared)
 
 
 def names(nodes: list[str]) -> str:

@@ -119,7 +119,8 @@ def webhook(where: str) -> Callable[[], Exporter]:
       ``fault``, ``trial``, ``kind``, ``nodes``, and ``hosts`` if the network has several.
     - ``left-behind``, with the changes that could not be reverted in ``left``, and ``undone`` once they are.
     - ``verdict``, with ``verdict`` and ``reasons``.
-    - ``gate``, with ``gate``, ``answer`` and ``reasons``.
+    - ``gate``, with ``gate``, ``answer`` and ``reasons``. A gate that tests a candidate adds ``compared`` and
+      ``comparisons``, as in ``gate.json``.
     - ``unwell`` (``watch`` skips an unhealthy network) and ``stopped``, with ``why``.
     """
     url = address("webhook", where, "SEATRIAL_WEBHOOK_URL")

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.reports.blind_spots import not_checked
+from runner.reports.digest import comparisons
 from runner.reports.digest.gate import gate_digest
 from runner.reports.digest.text import digest_lines, markdown_block
 from runner.reports.formatting import Paint, clean, count, format_sampled, wrap
@@ -25,9 +26,8 @@ def render_text(
     paint, digest = paint or Paint(), gate_digest(gate, Path(directory))
     items = [replace(one, report=one.report and str(Path(directory, one.report))) for one in digest.items]
     lines = digest_lines(replace(digest, items=items), width, paint)
-    is_listed = (
-        "candidate" in gate and not gate["baseline"] and all(one["wanted"] == 1 for one in gate["series"])
-    )
+    runs_once = all(one["wanted"] == 1 or "compares" in one for one in gate["series"])
+    is_listed = "candidate" in gate and not gate["baseline"] and runs_once
     table = [] if is_listed else series_table(gate)
     lines += ["", *(table_lines(table, width, paint) if table[1:] else ())]
     lines += [f"  {line}" for text in notes(gate) for line in wrap(text, width - 2, hanging="  ")]
@@ -39,14 +39,17 @@ def markdown(gate: Mapping[str, Any], folder: Path | None = None) -> str:
     digest = gate_digest(gate, folder)
     heading, *series = series_table(gate)
     spots = [f"{label}: {text}" for label, texts in blind_spots(gate).items() for text in texts]
+    compared = comparisons.table_rows(gate)
+    subject = f" ({escape_markdown(digest.subject)})" if digest.subject else ""
     blocks = [
-        [f"## {escape_markdown(digest.name)}: {digest.result}"],
+        [f"## {escape_markdown(digest.name)}: {digest.result}{subject}"],
         [f"{escape_markdown(digest.about)}."],
         [markdown_block(digest.items)],
         markdown_table(heading, series) if series else [],
         [f"- {escape_markdown(text)}" for text in notes(gate)],
         ["<details><summary>The evidence for each rule</summary>"],
         markdown_table(RULE_HEADING, rules(gate)),
+        markdown_table(comparisons.TABLE_HEADING, compared) if compared else [],
         [f"- {escape_markdown(text)}" for text in spots],
         ["</details>"],
     ]

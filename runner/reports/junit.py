@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree as ET
 
+from runner.reports.digest import comparisons
 from runner.reports.digest.gaps import unknown_item
 from runner.reports.digest.gate import gate_digest, trial_items, trial_name
 from runner.reports.digest.log_quote import log_quotes
@@ -53,6 +54,8 @@ def gate_junit(gate: Mapping[str, Any], folder: Path | None = None) -> str:
     root = ET.Element("testsuites", name=_xml_text(gate["gate"]))
     for series in gate["series"]:
         root.append(_series_suite(gate, series["name"], folder))
+    if gate.get("comparisons"):
+        root.append(_comparison_suite(gate))
     root.append(_decision_suite(gate, folder))
     ET.indent(root)
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
@@ -65,6 +68,28 @@ def _series_suite(gate: Mapping[str, Any], series_name: str, folder: Path | None
     for trial in gate["trials"]:
         if trial["series"] == series_name:
             suite.append(_trial_case(name, trial, folder, gate_passed=gate["answer"] == "launch"))
+    return _with_counts(suite)
+
+
+def _comparison_suite(gate: Mapping[str, Any]) -> ET.Element:
+    """Build a suite with a case for each comparison of the candidate with the previous version."""
+    suite, name_counts = ET.Element("testsuite", name=comparisons.RULE), Counter[str]()
+    for one, cells in zip(gate["comparisons"], comparisons.table_rows(gate), strict=True):
+        name = comparisons.label(one)
+        name_counts[name] += 1
+        name += f" ({name_counts[name]})" * (name_counts[name] > 1)
+        outcome_tag = {"different": "failure", "suspected": "error"}.get(one["status"], "")
+        lines = [f"{key}: {cell}" for key, cell in zip(comparisons.TABLE_HEADING, cells, strict=True)]
+        case = _case(comparisons.RULE, name, outcome_tag, comparisons.statement(one), lines)
+        if one["status"] == "not compared":
+            ET.SubElement(case, "skipped", message=_xml_text(one["text"]))
+        elif not outcome_tag:
+            ET.SubElement(case, "system-out").text = _xml_text("\n".join(lines))
+        suite.append(case)
+    return _with_counts(suite)
+
+
+def _with_counts(suite: ET.Element) -> ET.Element:
     suite.set("tests", str(len(suite)))
     suite.set("failures", str(sum(case.find("failure") is not None for case in suite)))
     suite.set("errors", str(sum(case.find("error") is not None for case in suite)))

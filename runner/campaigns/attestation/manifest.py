@@ -87,6 +87,18 @@ class GateFile(_Part):
     sha256: str
 
 
+class Acceptance(_Part):
+    """A difference from the previous version that a waiver accepted. ``found`` is what the trials showed."""
+
+    difference: str
+    previous: str
+    reason: str
+    of: str
+    up_to: str
+    fields: list[str]
+    found: str
+
+
 class Manifest(_Part):
     """The content of ``evidence.json``."""
 
@@ -107,6 +119,8 @@ class Manifest(_Part):
     """
     machines: list[Machine]
     """The machines that Seatrial ran on."""
+    accepted: list[Acceptance] = []
+    """The differences from the previous version that the network file accepted."""
     files: dict[str, Sha256]
     """The hash of every covered file, by its path in the folder."""
 
@@ -172,10 +186,14 @@ def _folder_metadata(path: Path, run_metadata: list[dict[str, Any]], *, is_gate:
 
     ``run_metadata`` has the scenarios, programs and machines from each run's journal.
     """
+    accepted = []
     if is_gate:
         result = _read_json_object(path / gates.FILE)
         answer = result.get("answer")
         gate_file = {"file": _optional_str(result.get("file")), "sha256": _optional_str(result.get("sha256"))}
+        with suppress(KeyError, TypeError):  # verification reports a damaged gate.json
+            own = (one for one in result["comparisons"] if one["status"] == "accepted")
+            accepted = [{**one["waiver"], "found": one["text"]} for one in own]
     else:
         answer = _read_json_object(path / "verdict.json").get("verdict")
         gate_file = None
@@ -185,6 +203,7 @@ def _folder_metadata(path: Path, run_metadata: list[dict[str, Any]], *, is_gate:
         "scenarios": _count_runs(run_metadata, "scenarios"),
         "programs": _programs(run_metadata),
         "machines": _count_runs(run_metadata, "machines"),
+        "accepted": accepted,
     }
 
 

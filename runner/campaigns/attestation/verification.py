@@ -179,7 +179,14 @@ def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
                 f"recomputed from the journal, '{name}' is {_format_result(new)}, not {_format_result(old)}",
                 False,
             )
+    if _compared(stored_verdict) != _compared(recomputed):
+        return "recomputed from the journal, its comparison of the two versions is different", False
     return "", False
+
+
+def _compared(verdict: Verdict) -> Any:
+    """Return a verdict's comparison in the form that it has after it was stored."""
+    return json.loads(json.dumps(verdict.to_json().get("comparison")))
 
 
 def _comparable_results(verdict: Verdict) -> dict[str, Any]:
@@ -221,9 +228,17 @@ def _verify_gate(content: FolderContent, *, allow_exec: bool) -> Iterator[Findin
     for result in derived.history.results:
         yield from _verify_coverage(content.path, result, derived.gate.rules.covers, allow_exec=allow_exec)
     decision = derived.decision
+    comparisons = decision.differences.to_json()["comparisons"] if decision.differences else []
+    if stored.gate.accept != derived.gate.accept or _accepted(stored.comparisons) != _accepted(comparisons):
+        text = f"its accepted differences do not follow from the trials and {state.DEFINITION}"
+        yield Finding(gates.FILE, "untrue", text)
     if decision.answer != stored.answer:
         text = f"the decision recomputed from the trials is '{decision.answer}', not '{stored.answer}'"
         yield Finding(gates.FILE, "untrue", f"{text}: {decision.reasons[0]}")
+
+
+def _accepted(comparisons: Iterable[Mapping[str, Any]]) -> list[Any]:
+    return [one.get("waiver") for one in comparisons if one.get("status") == "accepted"]
 
 
 def _compare_trials(listed: Iterable[Result], derived: Iterable[Result]) -> Iterator[Finding]:

@@ -13,10 +13,13 @@ from typing import Literal
 from runner.campaigns.gate import coverage, damage, rules
 from runner.campaigns.gate.candidate import rules as candidate_rules
 from runner.campaigns.gate.candidate import sameness
+from runner.campaigns.gate.comparison import differences as difference_rule
+from runner.campaigns.gate.comparison.differences import Differences, differences_of
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Baseline, Gate, Result
 from runner.records.gate_gaps import Gap
+from runner.reports.digest.comparisons import RULE as DIFFERENCES
 from runner.reports.formatting import count
 
 GateOutcome = Literal["launch", "do not launch", "cannot tell"]
@@ -24,7 +27,11 @@ GateOutcome = Literal["launch", "do not launch", "cannot tell"]
 
 @dataclass(frozen=True)
 class Decision:
-    """The decision and its reasons. ``is_settled``: further trials cannot change it."""
+    """The decision and its reasons. ``is_settled``: no further trial is needed.
+
+    A difference from the previous version refuses a release, but settles nothing: once it is accepted, the
+    other trials decide.
+    """
 
     answer: GateOutcome
     reasons: tuple[str, ...]
@@ -38,6 +45,13 @@ class Decision:
     on_previous: tuple[Result, ...] = field(default=(), kw_only=True)
     gaps: tuple[Gap, ...] = field(default=(), kw_only=True)
     """What a candidate's gate cannot test."""
+    differences: Differences | None = field(default=None, kw_only=True)
+    """None in a gate without a candidate."""
+
+    @property
+    def is_refused_by_trials(self) -> bool:
+        """Whether a rule has failed that no waiver of a difference can satisfy."""
+        return _is_refused_by_trials(self.rules)
 
     @property
     def invalid(self) -> str:
@@ -64,8 +78,14 @@ def decide(
     by_series = defaultdict[str, list[Result]](list)
     for result in results:
         by_series[result.trial.series].append(result)
-    kept = (series for series in gate.series if series.name not in refused)
-    tallies = tuple(tally(gate, series, by_series[series.name], baseline) for series in kept)
+    left_out = {**gate.left_out, **refused}
+    differences = differences_of(gate, results, left_out) if gate.candidate else None
+    wanted = {one.name: one.times for one in gate.series} | dict(differences.wanted if differences else {})
+    tallies = tuple(
+        tally(gate, one, by_series[one.name], baseline, wanted[one.name])
+        for one in gate.series
+        if one.name not in refused and (wanted[one.name] or by_series[one.name])
+    )
     # The gate's allowance of inconclusive trials does not excuse a failed container or an unreadable journal.
     # These two rules are listed only if they found one.
     inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
@@ -78,6 +98,8 @@ def decide(
     if gate.candidate:
         checked_rules += candidate_rules.unmet(gate, results, interrupted)
         checked_rules += sameness.rules(results, allows_same=gate.candidate.allows_same)
+    if differences:
+        checked_rules.append(difference_rule.rule(differences))
     checked_rules.append(rules.inconclusive(gate, results))
     for name in gate.rules.never:
         checked_rules.append(rules.never(name, tallies, [*results, *interrupted]))
@@ -87,22 +109,28 @@ def decide(
         checked_rules.append(rules.undisturbed(gate, tallies))
     checked_rules.append(rules.held(gate, tallies, results))
     if gate.rules.slower is not None:
-        checked_rules.append(rules.slower(gate.rules.slower, tallies, baseline))
+        planned = [one for one in tallies if one.series.times]  # the baseline may not have needed the others
+        checked_rules.append(rules.slower(gate.rules.slower, planned, baseline))
     checked_rules.append(inputs := rules.inputs(tallies, results))
     inputs.notes += rules.release_notes(gate, tallies, baseline)
     checked_rules.append(rules.records(gate, results, problems))
     answer, reasons = _conclude(gate, tallies, checked_rules)
-    unique_reasons = tuple(dict.fromkeys(reasons))
+    is_final = answer == "launch" or _is_refused_by_trials(checked_rules)
     return Decision(
         answer,
-        unique_reasons,
+        tuple(dict.fromkeys(reasons)),
         tallies,
-        is_settled=answer != "cannot tell" or candidate_rules.cannot_be_judged(gate, results),
+        is_settled=is_final or candidate_rules.cannot_be_judged(gate, results),
         rules=tuple(checked_rules),
         interrupted=tuple(interrupted),
-        left_out={**gate.left_out, **refused},
+        left_out=left_out,
         gaps=tuple(candidate_rules.gaps_of(gate, results)),
+        differences=differences,
     )
+
+
+def _is_refused_by_trials(checked_rules: Sequence[Rule]) -> bool:
+    return any(rule.status == "failed" and rule.name != DIFFERENCES for rule in checked_rules)
 
 
 def _refused_by_hosts(gate: Gate, results: Sequence[Result], interrupted: Sequence[Result]) -> dict[str, str]:

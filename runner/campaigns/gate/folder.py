@@ -10,6 +10,10 @@ Besides the definition, the decision and the trials, ``gate.json`` has these key
 - ``regressions``: for each failed ``scenario``, the ``run`` on the previous version, and whether the
   ``failure`` is ``new``, the ``same``, ``different`` or ``unknown``. Such a repeat has a record in
   ``attempts/``, but is not among ``trials``, and no rule or summary counts it.
+- ``compared``: the ``previous`` and ``candidate`` versions, or why nothing was compared (``problem``).
+- ``comparisons``: see ``Comparison``. The ``waiver`` of each is the one that accepts it, or that would.
+- ``unused_waivers``: each ``waiver`` of ``accept`` that accepted nothing, with the ``cause``.
+- ``to_accept``: the ``lines`` that accept the differences, and the ``command`` that then decides again.
 """
 
 from __future__ import annotations
@@ -35,9 +39,12 @@ from runner.campaigns.trials import trial_records
 from runner.campaigns.trials import trial_results as records
 from runner.input_files import read_json
 from runner.records.built_in_rules import BuiltInRules
+from runner.records.difference_waivers import DifferenceWaiver
 from runner.records.gate_gaps import Gap
 from runner.records.migration import gates as migration
+from runner.records.pasted_lines import ListPlace
 from runner.records.run_directory import DirectoryError, RunDirectory
+from runner.reports.digest.comparisons import to_accept
 
 SCHEMA = 0
 FILE = "gate.json"
@@ -60,6 +67,7 @@ class StoredGate:
     ended_by: str
     invalid: str
     """See ``Decision.invalid``."""
+    comparisons: Sequence[Mapping[str, Any]] = ()
 
 
 class GateFolder:
@@ -108,6 +116,8 @@ def definition(gate: Gate) -> dict[str, Any]:
         **({"candidate": asdict(gate.candidate)} if gate.candidate else {}),
         **({"caveats": list(gate.caveats)} if gate.caveats else {}),
         **_gaps_to_json(gate.gaps),
+        **({"accept": [waiver.to_json() for waiver in gate.accept]} if gate.accept else {}),
+        **({"accept_place": asdict(gate.accept_place)} if gate.accept_place.file else {}),
         "file": gate.file,
         "network": gate.network,
         "baseline": gate.baseline,
@@ -143,6 +153,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
             has_faults=bool(entry["has_faults"]),
             optional=bool(entry.get("optional")),
             role=entry.get("role"),
+            compares=entry.get("compares"),
         )
         for entry in data["series"]
     )
@@ -160,13 +171,24 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
         candidate=Candidate(**data["candidate"]) if "candidate" in data else None,
         caveats=tuple(map(str, data.get("caveats", ()))),
         gaps=tuple(Gap(**entry) for entry in data.get("gaps", ())),
+        accept=tuple(map(DifferenceWaiver.from_json, data.get("accept", ()))),
+        accept_place=ListPlace(**data.get("accept_place", {})),
     )
 
 
 def to_json(
-    gate: Gate, decision: Decision, results: Sequence[Result], *, is_over: bool, ended_by: str = ""
+    gate: Gate,
+    decision: Decision,
+    results: Sequence[Result],
+    *,
+    is_over: bool,
+    ended_by: str = "",
+    again: str = "",
 ) -> dict[str, Any]:
-    """Return a gate with its decision as plain data (schema 0). ``ended_by``: why it stopped early."""
+    """Return a gate with its decision as plain data (schema 0).
+
+    ``ended_by`` is why it stopped early, and ``again`` the command that resumes it.
+    """
     return {
         **{key: value for key, value in definition(gate).items() if key != "series"},
         "answer": decision.answer,
@@ -180,10 +202,21 @@ def to_json(
         **damage.to_json(results),
         **coverage.to_json(results),
         **regressions.to_json(gate, [*results, *decision.interrupted], decision.on_previous),
+        **_differences_to_json(gate, decision, again),
         "series": [_tally_to_json(tally) for tally in decision.tallies],
         "trials": [records.to_json(r) for r in results],
         "interrupted": [records.to_json(r) for r in decision.interrupted],
     }
+
+
+def _differences_to_json(gate: Gate, decision: Decision, again: str) -> dict[str, Any]:
+    if decision.differences is None:
+        return {}
+    data = decision.differences.to_json()
+    # After a violation, the same folder would only be refused again.
+    again = "" if decision.is_refused_by_trials else again
+    advice = to_accept(data["comparisons"], gate.accept, gate.accept_place, again)
+    return data | ({"to_accept": advice} if advice else {})
 
 
 def undecided_json(file: str, reasons: Sequence[str]) -> dict[str, Any]:
@@ -230,6 +263,7 @@ def _series_to_json(series: Series) -> dict[str, Any]:
         "has_faults": series.has_faults,
         **({"optional": True} if series.optional else {}),
         **({"role": series.role} if series.role else {}),
+        **({"compares": series.compares} if series.compares else {}),
     }
 
 
@@ -244,6 +278,7 @@ def _tally_to_json(tally: Tally) -> dict[str, Any]:
     sampling_interval_s = tally.exact_s
     return {
         **_series_to_json(tally.series),
+        "wanted": tally.wanted,
         "held": tally.held,
         "violated": tally.violated,
         "inconclusive": tally.inconclusive,
@@ -315,4 +350,5 @@ def read(path: Path) -> StoredGate:
             },
             ended_by=str(data.get("ended_by", "")),
             invalid=str(data.get("invalid", "")),
+            comparisons=[dict(entry) for entry in data.get("comparisons", ())],
         )

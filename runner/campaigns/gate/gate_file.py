@@ -19,6 +19,7 @@ from runner.campaigns.gate.candidate import scope
 from runner.campaigns.gate.candidate.gaps import known_gaps
 from runner.campaigns.gate.candidate.installation import candidate_of, on_candidate
 from runner.campaigns.gate.candidate.shared_trials import joined, scenario_names
+from runner.campaigns.gate.candidate.waiver_lists import accepted_differences, place_of
 from runner.campaigns.gate.gate_fields import MAX_GATE_TRIALS, GateFields, ResetFields, SeriesFields
 from runner.campaigns.gate.warnings import warnings
 from runner.campaigns.model import Gate, Reset, Rules, Series
@@ -30,6 +31,7 @@ from runner.networks.drivers import driver_keys
 from runner.plan.validate.host_requirements import step_requirements
 from runner.records.blind_spots import DEFECTS
 from runner.records.built_in_rules import BY_FILE_FORMAT
+from runner.records.difference_waivers import ACCEPT
 from runner.records.gate_gaps import GapCause
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.corrections import root_causes
@@ -164,6 +166,8 @@ def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
         caveats=(*scope.caveats(reader.base), *(text for one in gate.series for text in one.caveats)),
         left_out={**gate.left_out, **missing},
         gaps=tuple(known_gaps(reader.base.network, reader.scenarios, reader.unmet)),
+        accept=accepted_differences(reader.base),
+        accept_place=place_of(ACCEPT, reader.base),
         auto_jobs="parallel" not in fields.limits.model_fields_set,
     )
 

@@ -43,17 +43,26 @@ class Tally:
         return self.held + self.violated >= self.wanted
 
     @property
+    def needs_further_trial(self) -> bool:
+        """Whether the comparison of the versions needs a trial beyond the series' ``times``."""
+        return self.series.times <= self.held + self.violated < self.wanted
+
+    @property
     def is_flaky(self) -> bool:
         """Whether some trials held and others were violated."""
         return bool(self.held and self.violated)
 
 
-def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
+def tally(
+    gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None, wanted: int | None = None
+) -> Tally:
     """Summarize the trials of one series: count their outcomes, and decide whether the series passes.
 
     ``own`` has the results of the series. Control trials, which have no faults, are counted separately.
-    Recovery times are compared with the ``baseline``, if there is a comparable one.
+    Recovery times are compared with the ``baseline``, if there is a comparable one. ``wanted`` replaces the
+    series' ``times``, if the comparison has needed further trials.
     """
+    wanted = series.times if wanted is None else wanted
     faulted = [result for result in own if not result.trial.undisturbed]
     controls = [result for result in own if result.trial.undisturbed]
     conclusive = [result for result in faulted if result.counts]
@@ -71,8 +80,8 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
         violated=violated,
         inconclusive=sum(result.uses_allowance for result in faulted),
         unhealthy=sum(result.unhealthy for result in own),
-        wanted=series.times,
-        passes=_passes(gate, required_trials=series.times, held=held, violated=violated),
+        wanted=wanted,
+        passes=_passes(gate, required_trials=wanted, held=held, violated=violated),
         share=wilson_interval(held, held + violated),  # the confidence interval of the pass rate
         undisturbed=_count_held_and_violated(controls),
         recoveries=recoveries,

@@ -1,12 +1,13 @@
 """Determines a gate's remaining trials and their order. Pure.
 
 Inconclusive trials are retried within the rules' limit. Series are interleaved, so that each gets early
-results; control trials come first.
+results. A trial that confirms a suspected difference comes first, and then the control trials.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
+from math import inf
 
 from runner.campaigns.gate.tally import Tally
 from runner.campaigns.model import Gate, GateTrial, Result
@@ -30,15 +31,12 @@ def remaining_trials(
 
     A series that has already passed may stop early. With ``whole``, it still gets its remaining trials.
     """
-    inconclusive_count = sum(result.uses_allowance for result in results)
-    replaces_inconclusive = inconclusive_count <= gate.rules.allowed_inconclusive(gate.trials())
+    replaces_inconclusive = _replaces_inconclusive(gate, results)
     # An entry is (sort key, position of the series in the gate, trial).
     ordered: list[tuple[float, int, GateTrial]] = []
     for position, tally in enumerate(tallies):
         name = tally.series.name
-        series_results = [
-            one for one in results if one.trial.series == name and not (one.unhealthy or one.starved)
-        ]
+        series_results = _attempts(name, results)
         if _is_abandoned(series_results):
             continue
         required_with_faults = _required_with_faults(gate, tally, whole=whole)
@@ -53,8 +51,25 @@ def remaining_trials(
             started = done + len(running_numbers)
             sort_keys = _sort_keys(started, required, is_control=is_control)
             for number, sort_key in enumerate(sort_keys, start=next_number):
-                ordered.append((sort_key, position, gate.trial(tally.series, number, is_control)))
+                trial = gate.trial(tally.series, number, is_control)
+                ordered.append((-inf if tally.needs_further_trial else sort_key, position, trial))
     return [trial for _, _, trial in sorted(ordered)]
+
+
+def can_start(gate: Gate, series: str, results: Sequence[Result], required: int) -> bool:
+    """Return whether a series lacks some of ``required`` trials with faults, and may still try one."""
+    attempts = _attempts(series, results)
+    tried = [result for result in attempts if not result.trial.undisturbed]
+    done = sum(result.counts for result in tried) if _replaces_inconclusive(gate, results) else len(tried)
+    return done < required and not _is_abandoned(attempts)
+
+
+def _replaces_inconclusive(gate: Gate, results: Sequence[Result]) -> bool:
+    return sum(result.uses_allowance for result in results) <= gate.rules.allowed_inconclusive(gate.trials())
+
+
+def _attempts(series: str, results: Sequence[Result]) -> list[Result]:
+    return [one for one in results if one.trial.series == series and not (one.unhealthy or one.starved)]
 
 
 def _is_abandoned(series_results: Sequence[Result]) -> bool:
@@ -69,7 +84,9 @@ def _required_with_faults(gate: Gate, tally: Tally, *, whole: bool) -> int:
     A series that has passed needs no more, unless ``whole`` is set or the gate's rule ``never`` or ``slower``
     uses further trials.
     """
-    can_stop_early = tally.passes and gate.rules.depends_only_on_counts and not whole
+    can_stop_early = (
+        tally.passes and gate.rules.depends_only_on_counts and not (whole or tally.series.compares)
+    )
     return 0 if can_stop_early else tally.wanted
 
 

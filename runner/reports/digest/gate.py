@@ -12,7 +12,7 @@ from runner.records.gate_gaps import Gap, lines_to_add
 from runner.records.log_templates import log_template
 from runner.records.verdict import Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
-from runner.reports.digest import candidate, omissions
+from runner.reports.digest import candidate, comparisons, omissions
 from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
 from runner.reports.digest.run import run_digest
@@ -33,6 +33,7 @@ _REQUIREMENTS = {
     "liveness": "progress was checked",
     "stops": "the nodes stopped in time",
     "checks": "the gate could check all that applies",
+    comparisons.RULE: "the candidate has no unaccepted difference",
     "containers": "no container failed",
     "journals": "all journals are readable",
 }
@@ -56,8 +57,13 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
         for one in gate.get("incidents", ())
         if one.get("log_line") or f"{one['trial']}: {one['text']}" not in gate["reasons"]
     ]
-    items += [*omissions.incident_items(incidents), *_omitted(gate), *_lines(gate)]
-    return Digest(gate["answer"], gate["gate"], about, items)
+    items += [
+        *omissions.incident_items(incidents),
+        *_omitted(gate),
+        *_lines(gate),
+        *comparisons.waiver_items(gate),
+    ]
+    return Digest(gate["answer"], gate["gate"], about, items, subject=comparisons.subject(gate))
 
 
 def _obstacles(gate: Record, failures: list[Item]) -> list[Item]:
@@ -87,14 +93,18 @@ def _lacks_checks(gate: Record) -> bool:
 def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     """Begin with what decided, and list the scenarios that passed in place of the rules that did."""
     items = [replace(item, source="") for item in items]  # the gate has rewritten and joined the files
-    if gate["answer"] == "launch":
-        return [*candidate.passed_items(gate), *(item for item in items if item.mark is not Mark.PASSED)]
+    compared = [*comparisons.other_items(gate)]
+    passed = [*candidate.passed_items(gate), *compared]
+    if gate["answer"] == "launch":  # its reasons repeat the comparison
+        shown = {item.text for item in compared}
+        return [*passed, *(item for item in items if item.mark is not Mark.PASSED and item.text not in shown)]
+    items += comparisons.finding_items(gate)
     refusals = [item for item in items if item.mark is Mark.FAILED]
     others = [item for item in items if item.mark not in (Mark.FAILED, Mark.PASSED)]
     if gate["answer"] == "do not launch":  # a defect from before the faults may be the cause
         refusals += (Item(Mark.WARNING, text) for text in _missing_checks(gate))
     notes = [*candidate.regression_items(gate), *candidate.skip_items(gate)]
-    return [*refusals, *notes, *others, *candidate.passed_items(gate)]
+    return [*refusals, *notes, *others, *passed]
 
 
 def trial_name(trial: Record) -> str:
@@ -178,6 +188,8 @@ def _rules(gate: Record) -> Iterator[Item]:
     decisive = [rule for rule in rules if rule["status"] == status]
     reasons = [reason for reason in reasons if not any(reason in rule["evidence"] for rule in decisive)]
     evidence = {rule["rule"]: _new_evidence(rule, gate) for rule in decisive}
+    if comparisons.finding_items(gate):  # which are that rule's evidence
+        evidence.pop(comparisons.RULE, None)
     yield from (Item(mark, f"rule '{name}' {status}: {_first(own)}") for name, own in evidence.items() if own)
     if explained := [name for name, own in evidence.items() if not own]:
         yield Item(mark, f"a launch requires that {_requirements(explained, gate)}")
@@ -216,6 +228,9 @@ def _new_evidence(rule: Record, gate: Record) -> list[str]:
     if rule["rule"] == "held" and _lacks_checks(gate):
         return []
     evidence = list(rule["evidence"])
+    if rule["rule"] == comparisons.RULE:
+        shown = {item.text for item in comparisons.other_items(gate)}
+        evidence = [text for text in evidence if text not in shown]
     for trial in filter(_has_failed, gate["trials"]):
         name, reason = trial_name(trial), "".join(trial["reasons"][:1])
         evidence = [text.removesuffix(f"; {name}: {reason}") for text in evidence]

@@ -51,3 +51,5 @@ class Digest:
     about: str
     items: Sequence[Item]
     warning: str = ""
+    subject: str = ""
+    """The versions that a gate compared."""

@@ -25,7 +25,8 @@ _STYLES = {
 def digest_lines(digest: Digest, width: int = WIDTH, paint: Paint = _PLAIN) -> list[str]:
     """Return the headline and the items."""
     result = digest.result.upper()
-    title = f"{digest.name} ({digest.about})" if digest.about else digest.name
+    name = f"{digest.name}: {digest.subject}" if digest.subject else digest.name
+    title = f"{name} ({digest.about})" if digest.about else name
     room = width - len(result) - 2
     first, *rest = wrap(title, room) or [""]
     rest += [paint(line, "yellow") for line in wrap(digest.warning, room)]

@@ -212,6 +212,8 @@ class Substitution:
         value = self.values[parameter]
         if is_payload(loc) or _is_request_setting(loc):
             return value
+        if loc[:2] == ("network", "accept") and isinstance(value, int | float):  # a version such as 1.10
+            return self._source_text(parameter)
         return self._source_text(parameter).replace("$", "$$") if in_command else value
 
     def _substitute_arithmetic(self, expression: str, loc: Loc, per_node: bool, in_command: bool) -> str:
@@ -413,7 +415,7 @@ def _names_from_groups(groups: list[Any]) -> set[str]:
 _VERBATIM_KEYS = frozenset(
     {"run", "env", "files", "copy", "to", "each", "http", "log", "version"}
     | {"find", "data", "project", "context", "namespace", "agent", "up", "down", "logs"}
-    | {"chart_version", "set"}
+    | {"chart_version", "set", "accept"}
 )
 _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 """The string-valued keys of a workload. Its ``find`` is excluded because it has numeric fields."""

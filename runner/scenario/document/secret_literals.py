@@ -50,6 +50,8 @@ class Concealer:
 
     def section(self, value: Any, loc: Loc, *, is_toolkit: bool = False) -> Any:
         """Return a part of a document with placeholders for its literal secrets."""
+        if loc in (("accept",), ("network", "accept")):  # it quotes a decision, and must equal that text
+            return value
         is_toolkit = is_toolkit or (bool(loc) and is_toolkit_syntax(loc, value))
         if isinstance(value, dict):
             if loc[:2] == (KEY, "secrets") and value.get("type") in ("env", "vault"):  # a reference

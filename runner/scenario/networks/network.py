@@ -76,6 +76,7 @@ NETWORK_KEYS = (
     "halt",
     "skip",
     "skip_if_unsupported",
+    "accept",
 )
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})

@@ -52,7 +52,7 @@ from runner.scenario.model import (
     StepFields,
 )
 from runner.scenario.networks.attach_fields import FindFields
-from runner.scenario.networks.gate_settings import PlannedHalt
+from runner.scenario.networks.gate_settings import AcceptedDifference, PlannedHalt
 from runner.scenario.networks.groups import GroupFields
 from runner.scenario.networks.network_fields import DISCOVERED_GROUPS, NetworkFields
 from runner.scenario.networks.participants import ParticipantFields
@@ -114,6 +114,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "versions": Version,
     "waive": Waiver,
     "halt": PlannedHalt,
+    "accept": AcceptedDifference,
     "workload": WorkloadFields,
     # Mappings that occur only inside another section.
     "container find": ContainerFind,

@@ -25,10 +25,14 @@ def standard_gate() -> Path:
     return bundled_examples.root() / STANDARD / "gate.yaml"
 
 
-def standard_scenarios() -> list[str]:
-    """Return the names of the installed standard gate's scenarios, without those that only stand in."""
+def standard_scenarios(*, on_demand: bool = False) -> list[str]:
+    """Return the names of the installed standard gate's scenarios, without those that only stand in.
+
+    ``on_demand`` includes those that run only to confirm a suspected difference.
+    """
     entries = yaml.safe_load(standard_gate().read_bytes())["scenarios"]
-    return [one.get("name", Path(one["file"]).stem) for one in entries if not one.get("instead")]
+    kept = (one for one in entries if not one.get("instead") and (on_demand or one.get("times", 1)))
+    return [one.get("name", Path(one["file"]).stem) for one in kept]
 
 
 def missing_from_copy(names: Collection[str]) -> dict[str, str]:
@@ -43,7 +47,7 @@ def skipped_if_unsupported(scenario: Scenario) -> list[str]:
 
 def unknown_skips(base: Scenario, names: Collection[str]) -> Iterator[Problem]:
     """Report the scenarios that the network skips, if neither this gate nor the standard one has them."""
-    known, file = sorted({*names, *standard_scenarios()}), base.network.file
+    known, file = sorted({*names, *standard_scenarios(on_demand=True)}), base.network.file
     skips = [("skip", name) for name in base.resolved["network"].get("skip", ())]
     skips += [(IF_UNSUPPORTED, name) for name in skipped_if_unsupported(base)]
     for key, name in (skip for skip in skips if skip[1] not in known):

@@ -1,0 +1,143 @@
+"""The items that say how the candidate differs from the previous version, from ``gate.json``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from faults.name_lists import abbreviate
+from runner.records.comparison import MEASURES
+from runner.records.difference_waivers import ACCEPT, DifferenceWaiver
+from runner.records.pasted_lines import ListPlace
+from runner.reports.digest.model import Item, Mark, Record
+from runner.reports.formatting import truncate
+
+RULE = "differences"
+TABLE_HEADING = ("comparison", "result", "previous", "candidate", "ratio (range)", "finding")
+MAX_LISTED = 4
+_MAX_LISTED_WIDTH = 90
+
+
+def subject(gate: Record) -> str:
+    """Name both versions; empty if no trial compared them."""
+    compared = gate.get("compared", {})
+    return f"{compared['candidate']} against {compared['previous']}" if compared.get("previous") else ""
+
+
+def label(one: Record) -> str:
+    """Name a comparison, with its group or workload."""
+    measure = MEASURES.get(one["measure"])
+    return f"{measure.title} of {one['of']}" if measure and one["of"] else str(one["title"])
+
+
+def statement(one: Record) -> str:
+    """Describe a comparison in full."""
+    ratio = "" if one["ratio"] is None else f"{_ratio(one)}, "
+    return f"{label(one)}: {ratio}{_finding(one)}"
+
+
+def _finding(one: Record) -> str:
+    if one["status"] == "suspected":
+        return f"{one['text']}; {'not confirmed yet' if one['repeat'] else 'no trial could confirm this'}"
+    if one["status"] == "accepted":
+        limit = f" up to {one['waiver']['up_to']}" if one["waiver"]["up_to"] else ""
+        return f"{one['text']}; accepted{limit}: {one['waiver']['reason']}"
+    return str(one["text"])
+
+
+def finding_items(gate: Record) -> list[Item]:
+    """Describe the differences, and then the suspicions."""
+    marks = {"different": Mark.FAILED, "suspected": Mark.UNKNOWN}
+    return [Item(mark, statement(one)) for status, mark in marks.items() for one in _with(gate, status)]
+
+
+def other_items(gate: Record) -> Iterator[Item]:
+    """Describe all that prevents no launch, with a few items however much was compared."""
+    if "compared" not in gate:
+        return
+    by_group: dict[str, list[str]] = {}
+    for one in _with(gate, "same"):
+        group, text = _summary(one)
+        by_group.setdefault(group, []).append(text)
+    for group, texts in by_group.items():
+        yield Item(Mark.PASSED, f"{group}{group and ': '}{', '.join(texts)}")
+    yield from (Item(Mark.NOTE, statement(one)) for one in _with(gate, "accepted"))
+    if listed := [truncate(statement(one), _MAX_LISTED_WIDTH) for one in _with(gate, "listed")]:
+        rest = [f"{len(listed) - MAX_LISTED} more in gate.json"] * (len(listed) > MAX_LISTED)
+        yield Item(Mark.NOTE, f"changes that refuse nothing: {'; '.join([*listed[:MAX_LISTED], *rest])}")
+    if problem := gate["compared"]["problem"]:
+        yield Item(Mark.SKIPPED, f"nothing was compared with a previous version: {problem}")
+    by_reason: dict[str, list[str]] = {}
+    for one in _with(gate, "not compared"):
+        by_reason.setdefault(one["text"], []).append(label(one))
+    parts = [f"{abbreviate(names, 6)} ({reason})" for reason, names in by_reason.items()]
+    if parts and not problem:
+        yield Item(Mark.SKIPPED, f"not compared: {'; '.join(parts)}")
+    for one in gate["unused_waivers"]:
+        waiver = one["waiver"]
+        name = f"{waiver['difference']}{waiver['of'] and ' of '}{waiver['of']} against {waiver['previous']}"
+        yield Item(Mark.WARNING, f"the waiver for {name} accepts nothing: {one['text']}")
+
+
+def to_accept(
+    comparisons: Sequence[Record], declared: Sequence[DifferenceWaiver], place: ListPlace, again: str
+) -> Record | None:
+    """Return ``to_accept`` of ``gate.json``: the lines to paste, their place, and the command ``again``."""
+    proposed = [one["waiver"] for one in comparisons if one["waiver"] and one["status"] != "accepted"]
+    if not proposed:
+        return None
+    new = [DifferenceWaiver.from_json(one).to_yaml() for one in proposed]
+    return {
+        "text": f"to accept these differences, {place.instruction(ACCEPT)}, with your reasons:",
+        "lines": place.lines(ACCEPT, new, [one.to_yaml() for one in declared]),
+        "command": again,
+    }
+
+
+def waiver_items(gate: Record) -> Iterator[Item]:
+    """Give the lines that accept the differences, and the command that decides again."""
+    if advice := gate.get("to_accept"):
+        yield Item(Mark.NOTE, advice["text"], code=advice["lines"])
+        if advice["command"]:
+            yield Item(Mark.NOTE, f"then decide again, without repeating a trial: {advice['command']}")
+
+
+def table_rows(gate: Record) -> list[tuple[str, ...]]:
+    """Return the cells of ``TABLE_HEADING`` for every comparison."""
+    return [
+        (
+            label(one),
+            one["status"],
+            *(
+                "–" if one[key] is None else f"{_number(one[key])} {one['unit']}"
+                for key in ("previous", "candidate")
+            ),
+            "–" if one["ratio"] is None else _ratio(one),
+            _finding(one),
+        )
+        for one in gate.get("comparisons", ())
+    ]
+
+
+def _with(gate: Record, status: str) -> list[Record]:
+    return [one for one in gate.get("comparisons", ()) if one["status"] == status]
+
+
+def _summary(one: Record) -> tuple[str, str]:
+    """Return the group of a comparison that found no difference, and a few words about it."""
+    measure = MEASURES.get(one["measure"])
+    if measure and one["ratio"] is not None:
+        return one["of"], f"{measure.title} {_ratio(one)}"
+    if measure and one["size"] is not None:
+        return one["of"], f"{measure.title} {round(one['size'], 1) + 0:+g} {one['unit']}"
+    return "", f"{label(one)} {one['text']}"
+
+
+def _ratio(one: Record) -> str:
+    """Format a ratio with its range over the nodes and trials, unless rounding hides that."""
+    ratio = f"{one['ratio']:.1f}"
+    low, high = (f"{value:.1f}" for value in one["ratio_range"] or (one["ratio"],) * 2)
+    return f"{ratio}×" if low == high == ratio else f"{ratio}× ({low}–{high})"
+
+
+def _number(value: float) -> str:
+    return f"{value:.0f}" if abs(value) >= 100 else f"{round(value, 3) + 0:.3g}"
