@@ -10,7 +10,7 @@ from runner.judge.comparison.pace import blocks_of
 from runner.judge.comparison.readings import Readings, rate, values
 from runner.judge.comparison.sides import Outcome, Pair, Side, groups
 from runner.judge.comparison.trial import ComparedTrial
-from runner.records.comparison import MEASURES, Examined
+from runner.records.comparison import MEASURES, Examined, Figure
 
 RATES = {
     "cpu": ("cpu_time", 100.0),
@@ -28,6 +28,7 @@ LEVELS = {
 """The same, with the measure of its growth."""
 LEADER = "leader"
 _UNSEEN = "Seatrial cannot measure it at these nodes"
+_NO_HALVES = "no trial ran both versions side by side"
 _HALT = "after a planned halt, the two versions' processes differ in age"
 
 
@@ -41,7 +42,7 @@ def costs(trial: ComparedTrial, readings: Readings) -> Iterator[Outcome]:
         if is_single:
             followers = group
         elif trial.design == "periods" and leaders.previous.nodes and leaders.candidate.nodes:
-            yield from _rates(trial, readings, leaders)
+            yield from (one for one in _rates(trial, readings, leaders) if isinstance(one, Figure))
         if followers.previous.nodes and followers.candidate.nodes:
             yield from _rates(trial, readings, followers)
             yield from _levels(trial, readings, followers, has_leaks=is_single or trial.design == "halves")
@@ -66,7 +67,11 @@ def _rates(trial: ComparedTrial, readings: Readings, pair: Pair) -> Iterator[Out
         return max(0.0, median(known)) * factor if 2 * len(known) > len(side.slices) else None
 
     for measure, (fact, scale) in RATES.items():
-        yield pair.figure(measure, partial(typical, fact, scale), _UNSEEN)
+        if fact == "disk_written" and trial.design == "periods":
+            # The kernel counts whole pages of its cache, whose size grows with the files.
+            yield Examined(measure, pair.of, problem=_NO_HALVES)
+        else:
+            yield pair.figure(measure, partial(typical, fact, scale), _UNSEEN)
 
 
 def _levels(trial: ComparedTrial, readings: Readings, pair: Pair, *, has_leaks: bool) -> Iterator[Outcome]:
@@ -86,7 +91,7 @@ def _levels(trial: ComparedTrial, readings: Readings, pair: Pair, *, has_leaks: 
             return None
         end, last = own[-1]
         whole, late = (60 * (last - low) / (end - start) for start, low in (own[0], own[len(own) // 2 - 1]))
-        return min(whole, 2 * late)  # a warm-up fades
+        return max(0.0, min(whole, 2 * late))  # a warm-up fades
 
     for measure, (fact, scale, leak) in LEVELS.items():
         if not pair.previous.periods[0].step:
@@ -98,7 +103,7 @@ def _levels(trial: ComparedTrial, readings: Readings, pair: Pair, *, has_leaks: 
             floor = MEASURES[leak].floor / min(1.0, minutes)  # at least the growth of a whole minute
             yield pair.figure(leak, partial(growth, fact, scale), _UNSEEN, floor)
         else:
-            yield Examined(leak, pair.of, problem="no trial ran both versions side by side")
+            yield Examined(leak, pair.of, problem=_NO_HALVES)
 
 
 def _start_s(trial: ComparedTrial, node: str, side: Side) -> float | None:

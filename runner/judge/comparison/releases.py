@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from runner.judge.comparison.trial import ComparedTrial
 from runner.records.events.run import ProgramsEvent
 
-_INTERPRETER = re.compile(r"(^|/)(sh|bash|dash|env|python[\d.]*|node|java)$")
+_INTERPRETER = re.compile(r"(^|/)(sh|bash|dash|env|python[\d.]*)$|^/usr/bin/(node|java)$")
 _FOLDER = re.compile(r"(?<![\w$}:/])/(?:[^/\s]+/)+")
 MAX_LENGTH = 60
 
