@@ -282,7 +282,7 @@ def is_point(value: Any) -> bool:
 def format_amount(value: float, unit: str = "") -> str:
     """Format a baseline or a limit, which needs more digits than ``format_fact`` gives."""
     if unit == "bytes":
-        return f"{value / 2**20:.1f} MiB"
+        return f"{value / 2**20:.1f} MiB" if abs(value) >= 2**20 else f"{value / 2**10:.1f} KiB"
     return str(value) if isinstance(value, int) else f"{round(value, 12) + 0.0:.10g}"
 
 

@@ -84,11 +84,12 @@ class Run:
             raise error_of(self.result.exit_code, [*self.reasons, *self.result.remedies], self.folder)
 
     def facts(self, *names: str, nodes: str | Sequence[str] = ()) -> pd.DataFrame:
-        """Return one row per sample and node, with a column for each named fact (default: all).
+        """Return one row per sample and node, with a column for each named fact (default: all reported).
 
         The other columns are ``time_s``, ``node`` and ``responds``. A block has two columns, such as ``head``
         (its height) and ``head_hash``. A node that did not respond has no values, and ``responds`` is missing
-        if Seatrial could not observe the node. Derived facts, such as ``lag``, are not included.
+        if Seatrial could not observe the node. Built-in facts, such as ``cpu_time``, ``memory`` or ``lag``,
+        are included only if they are named. Those that Seatrial measures need no response.
         """
         from runner.api.frames import fact_frame
 
@@ -144,7 +145,7 @@ class Run:
 def read_facts(folder: Path, facts: Sequence[str], nodes: Sequence[str]) -> FactTable:
     """Tabulate a run's facts. Raises InputError."""
     with _journal(folder) as journal:
-        return fact_table(journal, facts, nodes)
+        return fact_table(journal, facts, nodes, lambda: _scenario(folder))
 
 
 def _scenario(folder: Path) -> Scenario:

@@ -14,6 +14,7 @@ EPILOG = (
     "\b\nExamples:\n"
     "  seatrial facts runs/20261124-101500-halves\n"
     "  seatrial facts runs/20261124-101500-halves height finalized --node n3 --changes\n"
+    "  seatrial facts runs/20261124-101500-halves cpu_time memory lag\n"
     "  seatrial facts runs/20261124-101500-halves --csv > facts.csv\n\n"
     "\b\nExit codes: 0 printed, 2 the run, a fact or a node does not exist."
 )
@@ -28,7 +29,11 @@ def register(app: typer.Typer) -> None:
 def facts(
     run: RunFolder,
     names: Annotated[
-        list[str] | None, typer.Argument(metavar="[FACT]...", help="Facts to print. Default: all.")
+        list[str] | None,
+        typer.Argument(
+            metavar="[FACT]...",
+            help="Facts to print, also built-in ones such as memory. Default: all reported facts.",
+        ),
     ] = None,
     node: Annotated[
         list[str] | None, typer.Option("--node", metavar="NAME", help="Print only this node. Repeatable.")

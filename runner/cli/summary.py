@@ -48,7 +48,8 @@ def summary(
             "--quantity",
             metavar="NAME[:PHASE]",
             help="Show this quantity in the tables, plot and CSV file: recovery, delivery, propagation, "
-            "propagation_50, propagation_100, outage, latency, latency_p95, latency_p99 or lost_writes. "
+            "propagation_50, propagation_100, outage, latency, latency_p95, latency_p99, lost_writes, "
+            "or a measured fact such as cpu_time or memory. "
             "PHASE is before, during or after. Repeatable. Default: the main quantities that were measured.",
             show_default=False,
         ),

@@ -32,6 +32,8 @@ class Quantity:
     """The meaning of a censored value."""
     has_phases: bool = False
     is_default: bool = True
+    scale: float = 1.0
+    """Converts a value of the verdict's ``costs`` to ``unit``."""
 
     def format(self, value: float, resolution: float = 0.0, rounding: Callable[[float], int] = round) -> str:
         """Format a value without its unit. Percentages round down, so that 99.999 is not shown as 100."""
@@ -62,6 +64,12 @@ def _latency(percentile: str, *, is_default: bool = False) -> Quantity:
     return Quantity(label, "ms", "a workload", no_value_reason, has_phases=True, is_default=is_default)
 
 
+def _cost(label: str, unit: str, scale: float = 1.0) -> Quantity:
+    """Define the quantity of a measured fact at the average node."""
+    source = "a driver that can measure it"
+    return Quantity(f"{label} per node", unit, source, has_phases=True, is_default=False, scale=scale)
+
+
 QUANTITIES = {
     "recovery": Quantity(
         "recovery", "s", "an 'after' expectation, or 'during' with 'within'", "not recovered within the limit"
@@ -75,6 +83,14 @@ QUANTITIES = {
     "latency_p95": _latency("p95"),
     "latency_p99": _latency("p99"),
     "lost_writes": Quantity("lost writes", "", "a workload with 'find'"),
+    "cpu_time": _cost("CPU use", "cores"),
+    "bytes_sent": _cost("traffic", "kB/s", 1e-3),
+    "disk_usage": _cost("disk usage", "MB", 1e-6),
+    "disk_written": _cost("disk writes", "kB/s", 1e-3),
+    "log_size": _cost("log volume", "kB/s", 1e-3),
+    "memory": _cost("memory", "MB", 1e-6),
+    "open_files": _cost("open files", ""),
+    "threads": _cost("threads", ""),
 }
 
 

@@ -24,6 +24,7 @@ from runner.records.events.observations import FatalLineEvent, SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
 from runner.records.participants import with_stakes
 from runner.state import probe_kills, workload_reads, workload_writes
+from runner.state.costs import Costs
 from runner.state.desired_state import ModelTimeline, model_of
 from runner.state.failed_commands import FailedCommand, failed_commands
 from runner.state.host_outages import Outages, UnlocatedNodes
@@ -87,6 +88,7 @@ class JournalIndex(Timeline):
     """Probe results by probe key."""
     loads: WorkloadHistories = field(default_factory=WorkloadHistories)
     """The outcomes of all workload requests."""
+    costs: Costs = field(default_factory=Costs)
     logs: LogIndex = field(default_factory=LogIndex)
     processes: ProcessIndex = field(default_factory=ProcessIndex)
     location_events: list[node_events.PlaceEvent] = field(default_factory=list)
@@ -309,6 +311,7 @@ class JournalIndex(Timeline):
             if "version" in facts or node in self._version_due:
                 self._record_version(t, node, facts)
         self._record_processes(t, event)
+        self.costs.record(t, event, {node.name for node in self.nodes if node.helper})
         self._record_reachability_scan(t, event)
 
     def _record_reachability_scan(self, t: float, event: SampleEvent) -> None:

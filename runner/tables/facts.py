@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from difflib import get_close_matches
 from itertools import product
 from typing import Any
 
@@ -12,6 +13,8 @@ from faults.bounds import is_point
 from runner.observers.peer_lists import ERROR_PREFIX, is_peer_fact
 from runner.records.journal import Event
 from runner.records.sample_decoding import facts_after
+from runner.scenario.model import Scenario
+from runner.tables.builtin_facts import BUILTIN_FACTS, builtin_rows
 from runner.tables.selection import require_known
 
 KEY_COLUMNS = ("time_s", "node")
@@ -80,11 +83,15 @@ class _States:
 
 
 def fact_table(
-    events: Iterable[Event], facts: Collection[str] = (), nodes: Collection[str] = ()
+    events: Iterable[Event],
+    facts: Collection[str] = (),
+    nodes: Collection[str] = (),
+    scenario: Callable[[], Scenario] | None = None,
 ) -> FactTable:
-    """Tabulate the named facts and nodes, or all. Raises SelectionError.
+    """Tabulate the named facts and nodes, or all nodes and all reported facts. Raises SelectionError.
 
-    A node that did not respond has no values, rather than its previous ones.
+    A node that did not respond has no reported values, rather than its previous ones. A built-in fact takes
+    further passes over the events, and may call ``scenario``.
     """
     # Rows share states (a node's facts, and whether it responds). ``states`` collects them, and each row
     # stores only the index of its state, called its code.
@@ -108,8 +115,25 @@ def fact_table(
         state if responds else {} for state, responds in zip(states.facts, states.responds, strict=True)
     ]
     owner = "the selection of nodes" if nodes else "the run"
-    table.states = {RESPONDS: states.responds, **_columns(facts_per_state, selected=facts, owner=owner)}
+    reported = set[str]().union(*states.facts)
+    builtin = [fact for fact in dict.fromkeys(facts) if fact in BUILTIN_FACTS and fact not in reported]
+    columns = _columns(facts_per_state, selected=facts, owner=owner)
+    table.states = {RESPONDS: states.responds, **columns}
+    if builtin:
+        _fill(table, builtin, builtin_rows(events, scenario, builtin, table.nodes))
     return table
+
+
+def _fill(table: FactTable, facts: Sequence[str], rows: Iterable[tuple[Any, ...]]) -> None:
+    """Replace the columns of ``facts`` with a value for each row, which splits the shared states."""
+    codes: dict[tuple[int, tuple[Any, ...]], int] = {}
+    # The journal of a run in progress may have more rows by now.
+    table.codes = array(
+        "I", (codes.setdefault(row, len(codes)) for row in zip(table.codes, rows, strict=False))
+    )
+    table.states = {name: [values[old] for old, _ in codes] for name, values in table.states.items()}
+    for position, fact in enumerate(facts):
+        table.states[fact] = [values[position] for _, values in codes]
 
 
 def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: str) -> dict[str, list[Any]]:
@@ -125,7 +149,9 @@ def _columns(states: list[Mapping[str, Any]], selected: Collection[str], owner: 
     )
     # Derived fact → its source. As in predicates, a missing ``height`` is taken from the ``head`` block.
     derived = {"height": "head"} if "head" in names and "height" not in names else {}
-    require_known("fact", selected, [*names, *derived], owner)
+    # Offer only the built-in facts that may be meant, so that the list of the others stays short.
+    similar = (match for name in selected for match in get_close_matches(str(name), BUILTIN_FACTS, n=1))
+    require_known("fact", selected, [*dict.fromkeys([*names, *derived, *similar])], owner)
     columns: dict[str, list[Any]] = {}
     for name in selected or [*names, *derived]:
         source = derived.get(name, name)

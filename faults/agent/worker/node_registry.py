@@ -85,6 +85,7 @@ class WatchedNode:
     """The (address, subnet) pairs of ``family``, if the node has a namespace of its own on this host."""
     data: str = ""
     log: str = ""
+    is_container: bool = False
 
     @property
     def is_multihomed(self) -> bool:
@@ -238,6 +239,7 @@ class WatchedNodes:
                     pids=pids,
                     data=str(item.get("data") or ""),
                     log=str(item.get("log") or ""),
+                    is_container=bool(item.get("contained")),
                     shared="pids" in item,  # only a node in a shared namespace has its processes listed
                 )
 

@@ -18,6 +18,7 @@ from runner.evidence.decision.targets import Roster
 from runner.evidence.finality.blocks import branches
 from runner.evidence.finality.blocks.depth import Depth
 from runner.evidence.findings.evidence import NodeEvidence, Observed
+from runner.evidence.observed.builtin_facts import NO_PROCESSES, UNKNOWN_BECAUSE
 from runner.evidence.observed.placement import Process
 from runner.evidence.observed.snapshot import NodeView
 
@@ -213,7 +214,7 @@ class View(Instant):
         reported.
         """
         if observations.is_measured(self, fact):
-            return Observed.GAP, f"has no {fact}: none of its processes could be measured"
+            return Observed.GAP, f"has no {fact}: {UNKNOWN_BECAUSE.get(fact, NO_PROCESSES)}"
         node = self.node(name)
         reason = node.why
         # Find the fact that is actually queried: "height" for the computed fact "lag", and also for a phrase

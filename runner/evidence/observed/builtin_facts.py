@@ -18,6 +18,13 @@ UNITS = {
     **{fact: "s" if fact == "cpu_time" else "bytes" for fact in USAGE_FACTS},
 }
 """The built-in facts whose names are not reserved: a query's fact of that name replaces one at all nodes."""
+NO_PROCESSES = "none of its processes could be measured"
+UNKNOWN_BECAUSE = {
+    "bytes_sent": "its traffic could not be counted, or attributed to other nodes",
+    "disk_usage": "it is down, or its 'data' folder is undeclared, unreadable or too large",
+    "disk_written": f"its data is on a tmpfs, or {NO_PROCESSES}",
+    "log_size": "its 'log' is undeclared or unreadable",
+}
 
 
 def measurements(sample: Mapping[str, Any]) -> Iterator[tuple[str, Mapping[str, Any], int]]:

@@ -19,7 +19,7 @@ from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence, Obs
 from runner.evidence.findings.finding import Answer, Finding
 from runner.evidence.findings.logic import applicable, conjunction, negation
 from runner.evidence.findings.share import grouped, parse_share
-from runner.evidence.observed.builtin_facts import RESOURCE_FACTS
+from runner.evidence.observed.builtin_facts import MEASURED_FACTS
 from runner.evidence.observed.node_states import State
 from runner.evidence.observed.visibility import STARTUP_GRACE_S, resolution_s
 from runner.predicates.connections.reported import graph_needs
@@ -535,7 +535,7 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
     facts = {"height", "head", "finalized"}
     for expression in expressions(scenario):
         facts.update(
-            b.fact for b in bounds_in(expression) if b.fact in RESOURCE_FACTS or isinstance(b.value, Relative)
+            b.fact for b in bounds_in(expression) if b.fact in MEASURED_FACTS or isinstance(b.value, Relative)
         )
         for leaf in leaves(expression):
             if isinstance(leaf, Named):

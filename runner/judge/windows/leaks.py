@@ -4,8 +4,8 @@ A later fault or a host stall excuses an ordinary failure for a while afterwards
 time to recover. It does not explain why n1 still has 400 open files when it had 40 before. So such a failure
 is excused only while the disturbance lasts, and the window stays open to see whether it ends.
 
-The amounts are ``memory``, ``open_files``, ``threads``, and any reported fact with a relative bound that is
-neither a counter nor a height.
+The amounts are ``memory``, ``open_files``, ``threads``, ``disk_usage``, and any reported fact with a relative
+bound that is neither a counter nor a height.
 """
 
 from __future__ import annotations

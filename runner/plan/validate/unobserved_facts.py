@@ -12,7 +12,7 @@ from math import inf
 from typing import Any
 
 from faults.fields import Targets, has_selector
-from runner.evidence.observed.builtin_facts import RESOURCE_FACTS, UNITS
+from runner.evidence.observed.builtin_facts import MEASURED_FACTS, UNITS
 from runner.evidence.observed.layers import Layers
 from runner.networks.description import Network, Observe
 from runner.observers.expression_checks import problems
@@ -37,7 +37,7 @@ DERIVED_FACTS = {
     "height": frozenset({"head"}),
 }
 """Facts that are derived from other facts if no node reports them directly."""
-BUILTIN_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts", *RESOURCE_FACTS})
+BUILTIN_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts", *MEASURED_FACTS})
 
 
 @dataclass(frozen=True)

@@ -29,7 +29,7 @@ from runner.evidence.findings.evidence import (
 )
 from runner.evidence.findings.share import names, parse_share
 from runner.evidence.observed import graph_algorithms
-from runner.evidence.observed.builtin_facts import RESOURCE_FACTS
+from runner.evidence.observed.builtin_facts import COUNTER_FACTS, RESOURCE_FACTS
 from runner.evidence.observed.time_series import COUNTER_SUFFIX
 from runner.predicates.connections.graph import (
     GRAPH_UNOBSERVED,
@@ -186,8 +186,10 @@ def _limits_an_amount(view: View, bound: Bound) -> bool:
     fact = bound.fact
     if bound.op not in ((">", ">=") if view.negated else ("<", "<=")):
         return False
+    if fact in COUNTER_FACTS and view.memory.is_built_in(fact):
+        return False
     if not isinstance(bound.value, Relative):
-        return fact in RESOURCE_FACTS
+        return fact in RESOURCE_FACTS or (fact == "disk_usage" and view.memory.is_built_in(fact))
     return not (fact in COMPUTED_FACTS or fact.endswith(COUNTER_SUFFIX) or is_position(view, fact))
 
 
@@ -259,7 +261,7 @@ def _examine_whole_graph(view: View, bound: Bound, selector: Targets, graph: str
     """Check a bound on the graph that the targets form, such as ``diameter <= 3``."""
     if not (targets := vertices(view, selector)):
         return Evidence(nodes={})  # there is nothing to check
-    measured = _measure_graph(view, bound.fact, targets, graph)
+    measured = measure_graph(view, bound.fact, targets, graph)
     if measured is None:
         return GRAPH_UNOBSERVED
     value, detail = measured
@@ -270,7 +272,7 @@ def _examine_whole_graph(view: View, bound: Bound, selector: Targets, graph: str
 
         def read(past: View) -> dict[str, int | None]:
             then = vertices(past, selector)
-            return {"": (_measure_graph(past, bound.fact, then, graph) or (None,))[0] if then else None}
+            return {"": (measure_graph(past, bound.fact, then, graph) or (None,))[0] if then else None}
 
         before = relative_bounds.baselines(view, bound, read, (graph, view.targets(selector))).get("")
     (outcome, text), distance = _examine_number(view, bound, value, before)
@@ -294,7 +296,7 @@ def _examine_whole_graph(view: View, bound: Bound, selector: Targets, graph: str
     )
 
 
-def _measure_graph(
+def measure_graph(
     view: View, fact: str, targets: tuple[str, ...], graph: str
 ) -> tuple[int | None, str] | None:
     """Compute one of the ``GRAPH_FACTS`` for the targets, and return its value and a description.

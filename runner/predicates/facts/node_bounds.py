@@ -10,6 +10,20 @@
   over 35 nodes, and of 1% of memory. Memory is ``RssAnon``, ``RssShmem`` and ``VmSwap``, so pages that a
   node's processes share count once for each. Seatrial's own programs are left out, and for 2 s so is a
   process that the node did not start, such as a health check.
+- ``cpu_time``, ``bytes_sent``, ``disk_usage``, ``disk_written`` and ``log_size`` have the same resolution in
+  time up to 35 nodes on a host, 2 s at 100 nodes, and at most 10 s. The counters lack what a node uses
+  between its last reading and its exit. For a node that ran before the trial, they start from its processes'
+  totals, its open connections and its present log, so compare them with ``before``.
+- ``bytes_sent`` is the TCP and UDP payload to other nodes, without retransmissions, multicast and Unix
+  sockets. UDP counts from shortly after the node opens a socket. In a shared network namespace, a connection
+  counts only up to its last reading. It is unknown while a node has connections only to unknown addresses.
+- ``disk_usage`` counts each file with its length or its allocated blocks, whichever is less. A container
+  without ``data`` has the writable volumes that it shares with no node, or without any, its writable layer.
+  A large folder is read less often. The size is unknown once it is 15 s old, and while the node is down.
+- ``disk_written`` is ``write_bytes`` of ``/proc/PID/io``, less the node's own writes to its log. The kernel
+  counts whole pages of the page cache, which can have up to 2 MiB after a file was read. It is unknown if
+  the data is on a tmpfs.
+- ``log_size`` includes a container runtime's framing of each line.
 """
 
 from __future__ import annotations
@@ -35,7 +49,7 @@ from runner.evidence.decision.observations import is_measured
 from runner.evidence.decision.time_alignment import polled_at
 from runner.evidence.finality.blocks.depth import Depth, deepest
 from runner.evidence.findings.evidence import NodeEvidence, Observed
-from runner.evidence.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS, UNITS
+from runner.evidence.observed.builtin_facts import FINALITY_LAG, MEASURED_FACTS, UNITS
 from runner.evidence.observed.snapshot import NodeView
 from runner.evidence.observed.time_series import COUNTER_SUFFIX
 from runner.predicates.facts import relative_bounds
@@ -241,7 +255,7 @@ def comparable(view: View, node: str) -> dict[str, Any]:
     """
     reported = {fact: view.fact(node, fact) for fact in (*view.node(node).facts, "height")}
     computed = {
-        fact: value_of(view, node, fact) for fact in (*COMPUTED_FACTS, *RESOURCE_FACTS) if fact != "degree"
+        fact: value_of(view, node, fact) for fact in (*COMPUTED_FACTS, *MEASURED_FACTS) if fact != "degree"
     }
     facts = {fact: value for fact, value in (*computed.items(), *reported.items()) if value is not None}
     return NodeFacts(facts, partial(baseline_of, view, node))
@@ -263,6 +277,7 @@ def examine_value(
         return (Observed.GAP, str(error)), 0.0
     is_size = unit_of(view, bound.fact) == "bytes"
     shown = format_amount(value, "bytes") if is_size else format_fact(result.value)
+    shown += " s" * (unit_of(view, bound.fact) == "s")
     text = f"{bound.fact} is {'at least ' * is_least}{shown}{_wanted(bound)}"
     return (Observed.MATCH if result.holds else Observed.MISMATCH, text), result.missing
 

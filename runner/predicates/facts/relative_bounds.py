@@ -33,6 +33,7 @@ from runner.evidence.decision import duties
 from runner.evidence.decision.counters import PACE_FACTOR, is_position
 from runner.evidence.decision.time_alignment import polled_at, polls_before
 from runner.evidence.findings.evidence import Excess, Gap, NodeEvidence, Observed
+from runner.evidence.observed.builtin_facts import COUNTER_FACTS
 
 if TYPE_CHECKING:
     from runner.evidence.decision.view import View
@@ -246,6 +247,8 @@ def _without_peaks(view: View, bound: Bound, values: Sequence[float], hold: int,
 
 def _is_counting(view: View, fact: str, node: str, values: Sequence[float]) -> bool:
     """Return whether the values only rise, and the last rise is no outlier. Their median would lag behind."""
+    if fact in COUNTER_FACTS and view.memory.is_built_in(fact):
+        return True
     *earlier, last = (b - a for a, b in pairwise(values))
     if min(*earlier, last) < 0:
         return False

@@ -10,11 +10,14 @@ import os
 import stat
 import threading
 import time
-from collections.abc import Mapping
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from faults.agent.kernel.syscalls import is_in_memory
 from faults.agent.logs.container_logs import resolve_symlinks
+from faults.agent.monitor.usage.container_folders import Identity, container_folders
 
 LOAD = 0.008
 """The fraction of a core that measuring may take. Larger folders are measured less often."""
@@ -24,11 +27,16 @@ MAX_AGE_S = 15.0
 """An older measurement is unknown."""
 
 
-class Folders(NamedTuple):
-    """Where a node keeps its data. ``epoch`` changes with each start, because a wipe may precede it."""
+@dataclass(frozen=True)
+class Folders:
+    """Where a node keeps its data: at ``path``, or else in the volumes of its container's ``pids``.
 
-    paths: tuple[str, ...]
+    ``epoch`` changes with each start, because a wipe may precede it.
+    """
+
+    path: str
     epoch: int
+    pids: Sequence[int] = field(default=(), compare=False)
 
 
 class Size(NamedTuple):
@@ -45,7 +53,7 @@ class _Result(NamedTuple):
     cost_s: float
 
 
-def folder_bytes(paths: tuple[str, ...]) -> int | None:
+def folder_bytes(paths: Sequence[str]) -> int | None:
     """Sum the regular files in some folders, with hard links once. Symbolic links are not followed."""
     deadline = time.thread_time() + MAX_WALK_S
     pending, linked, total = list(paths), set(), 0
@@ -74,7 +82,7 @@ def folder_bytes(paths: tuple[str, ...]) -> int | None:
                 return None
         if pending and time.thread_time() > deadline:
             return None
-    return total
+    return total if paths else None
 
 
 class FolderSizes:
@@ -82,9 +90,10 @@ class FolderSizes:
 
     def __init__(self) -> None:
         self._results: dict[str, _Result] = {}
+        self._containers: dict[str, tuple[dict[Identity, str], dict[Identity, str]]] = {}
         self._thread: threading.Thread | None = None
 
-    def get(self, node: str, folders: Folders) -> Size:
+    def get(self, node: str, folders: Folders | None) -> Size:
         """Return the latest measurement of these folders."""
         result = self._results.get(node)
         if result is None or result.of != folders:
@@ -106,7 +115,16 @@ class FolderSizes:
 
     def _measure(self, folders: Mapping[str, Folders]) -> None:
         for node, own in folders.items():
+            last = self._results.get(node)
+            if not own.path and (last is None or last.of != own or last.size.bytes is None):
+                self._containers[node] = container_folders(own.pids)
+        users = Counter(identity for volumes, _ in self._containers.values() for identity in volumes)
+        for node, own in folders.items():
             at, began = time.monotonic(), time.thread_time()
-            paths = tuple(map(resolve_symlinks, own.paths))
-            size = Size(folder_bytes(paths), any(map(is_in_memory, paths)))
+            if own.path:
+                paths = [resolve_symlinks(own.path)]
+            else:  # a volume that several nodes share says nothing about one of them
+                volumes, layers = self._containers[node]
+                paths = [path for identity, path in (volumes or layers).items() if users[identity] <= 1]
+            size = Size(folder_bytes(paths), bool(paths) and all(map(is_in_memory, paths)))
             self._results[node] = _Result(own, size, at, time.thread_time() - began)

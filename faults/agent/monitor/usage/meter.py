@@ -121,12 +121,9 @@ class UsageMeter:
             processes = running(node.name)
             account.processes.update(processes.pids if processes else ())
             # While a node is down, a disk fault may replace or unmount its folder.
-            own = Folders(
-                (node.data,) if node.data and processes else (), processes.started if processes else 0
-            )
-            if own.paths:
-                folders[node.name] = own
-            size = self._sizes.get(node.name, own)
+            if processes and (node.data or node.is_container):
+                folders[node.name] = Folders(node.data, processes.started, processes.pids)
+            size = self._sizes.get(node.name, folders.get(node.name))
             self._read_log(node, account)
             written = _disk_written(node, account, processes, size)
             cpu_s = account.processes.cpu_s
