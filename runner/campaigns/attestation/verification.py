@@ -179,14 +179,9 @@ def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
                 f"recomputed from the journal, '{name}' is {_format_result(new)}, not {_format_result(old)}",
                 False,
             )
-    if _compared(stored_verdict) != _compared(recomputed):
+    if stored_verdict.to_json().get("comparison") != recomputed.to_json().get("comparison"):  # which rounds
         return "recomputed from the journal, its comparison of the two versions is different", False
     return "", False
-
-
-def _compared(verdict: Verdict) -> Any:
-    """Return a verdict's comparison in the form that it has after it was stored."""
-    return json.loads(json.dumps(verdict.to_json().get("comparison")))
 
 
 def _comparable_results(verdict: Verdict) -> dict[str, Any]:

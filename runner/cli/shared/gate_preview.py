@@ -43,7 +43,7 @@ def _trial(gate: Gate, series: Series, plan: Plan) -> dict[str, Any]:
     return {
         "name": series.name,
         "file": series.file,
-        "trials": series.times + gate.undisturbed,
+        "trials": series.times and series.times + gate.undisturbed,
         "steps": [{"name": step.name, "what": _describe(step, plan)} for step in plan.scenario.timeline],
         "expected_s": round(expected_duration_s(plan, brief=gate.brief)),
         "warnings": list(plan.warnings),
@@ -74,6 +74,7 @@ def format_preview(data: Mapping[str, Any], width: int) -> Iterator[str]:
     yield from ("", "would run")
     for one in data["scenarios"]:
         times = f"{one['trials']} × " if one["trials"] > 1 else ""
+        times = times if one["trials"] else "only to confirm a difference, "
         yield from item(f"{one['name']} ({times}about {one['expected_s']} s)", 2)
         for step in one["steps"]:
             yield from item(f"{step['name']}: {step['what']}", 6)

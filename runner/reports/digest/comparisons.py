@@ -15,6 +15,8 @@ RULE = "differences"
 TABLE_HEADING = ("comparison", "result", "previous", "candidate", "ratio (range)", "finding")
 MAX_LISTED = 4
 _MAX_LISTED_WIDTH = 90
+_NARROW = 0.1
+"""The uncertainty of a ratio that a list of unchanged measures states only once."""
 
 
 def subject(gate: Record) -> str:
@@ -54,12 +56,7 @@ def other_items(gate: Record) -> Iterator[Item]:
     """Describe all that prevents no launch, with a few items however much was compared."""
     if "compared" not in gate:
         return
-    by_group: dict[str, list[str]] = {}
-    for one in _with(gate, "same"):
-        group, text = _summary(one)
-        by_group.setdefault(group, []).append(text)
-    for group, texts in by_group.items():
-        yield Item(Mark.PASSED, f"{group}{group and ': '}{', '.join(texts)}")
+    yield from _unchanged_items(_with(gate, "same"))
     yield from (Item(Mark.NOTE, statement(one)) for one in _with(gate, "accepted"))
     if listed := [truncate(statement(one), _MAX_LISTED_WIDTH) for one in _with(gate, "listed")]:
         rest = [f"{len(listed) - MAX_LISTED} more in gate.json"] * (len(listed) > MAX_LISTED)
@@ -122,14 +119,28 @@ def _with(gate: Record, status: str) -> list[Record]:
     return [one for one in gate.get("comparisons", ()) if one["status"] == status]
 
 
-def _summary(one: Record) -> tuple[str, str]:
-    """Return the group of a comparison that found no difference, and a few words about it."""
-    measure = MEASURES.get(one["measure"])
-    if measure and one["ratio"] is not None:
-        return one["of"], f"{measure.title} {_ratio(one)}"
-    if measure and one["size"] is not None:
-        return one["of"], f"{measure.title} {round(one['size'], 1) + 0:+g} {one['unit']}"
-    return "", f"{label(one)} {one['text']}"
+def _unchanged_items(comparisons: Sequence[Record]) -> Iterator[Item]:
+    """List the figures by group or workload, and then how many calls, lines and metrics were examined."""
+    by_group: dict[str, list[Record]] = {}
+    for one in (one for one in comparisons if one["measure"] in MEASURES):
+        by_group.setdefault(one["of"], []).append(one)
+    for group, own in by_group.items():
+        margin = f"; ratios within ±{_NARROW:g} unless given" if any(map(_is_narrow, own)) else ""
+        yield Item(Mark.PASSED, f"{group}{group and ': '}{', '.join(map(_figure, own))}{margin}")
+    if examined := [statement(one) for one in comparisons if one["measure"] not in MEASURES]:
+        yield Item(Mark.PASSED, "; ".join(examined))
+
+
+def _figure(one: Record) -> str:
+    if one["ratio"] is None:
+        excess = round(one["size"], 1)
+        return f"{one['title']} {excess:+g} {one['unit']}" if excess else f"{one['title']} +0"
+    return f"{one['title']} {one['ratio']:.1f}×" if _is_narrow(one) else f"{one['title']} {_ratio(one)}"
+
+
+def _is_narrow(one: Record) -> bool:
+    bounds = one["ratio_range"]
+    return bool(bounds) and all(round(abs(bound - one["ratio"]), 1) <= _NARROW for bound in bounds)
 
 
 def _ratio(one: Record) -> str:

@@ -188,10 +188,8 @@ def _rules(gate: Record) -> Iterator[Item]:
     decisive = [rule for rule in rules if rule["status"] == status]
     reasons = [reason for reason in reasons if not any(reason in rule["evidence"] for rule in decisive)]
     evidence = {rule["rule"]: _new_evidence(rule, gate) for rule in decisive}
-    if comparisons.finding_items(gate):  # which are that rule's evidence
-        evidence.pop(comparisons.RULE, None)
     yield from (Item(mark, f"rule '{name}' {status}: {_first(own)}") for name, own in evidence.items() if own)
-    if explained := [name for name, own in evidence.items() if not own]:
+    if explained := [name for name, own in evidence.items() if not own and name != comparisons.RULE]:
         yield Item(mark, f"a launch requires that {_requirements(explained, gate)}")
     if gate["answer"] != "launch":
         yield from (Item(mark, reason) for reason in reasons)
@@ -229,7 +227,7 @@ def _new_evidence(rule: Record, gate: Record) -> list[str]:
         return []
     evidence = list(rule["evidence"])
     if rule["rule"] == comparisons.RULE:
-        shown = {item.text for item in comparisons.other_items(gate)}
+        shown = {item.text for item in (*comparisons.finding_items(gate), *comparisons.other_items(gate))}
         evidence = [text for text in evidence if text not in shown]
     for trial in filter(_has_failed, gate["trials"]):
         name, reason = trial_name(trial), "".join(trial["reasons"][:1])

@@ -192,3 +192,18 @@ def test_another_version_may_judge_a_result_differently(folder, monkeypatch, ver
     monkeypatch.setattr(verification, "__version__", version or verdict["seatrial"])
     findings = verification.verify_results(manifest.scan_folder(run), (), [])
     assert len(list(findings)) == count
+
+
+def test_comparison_that_the_journal_does_not_give_is_reported(folder):
+    file, notes = folder / GOOD / "verdict.json", []
+    comparison = {
+        "design": "halves",
+        "previous": "1",
+        "candidate": "2",
+        "figures": [],
+        "changes": [],
+        "examined": [],
+    }
+    file.write_text(json.dumps({**json.loads(file.read_text()), "comparison": comparison}))
+    assert not list(verification.verify_results(manifest.scan_folder(folder), (), notes))
+    assert [note.split()[0] for note in notes] == [f"{GOOD}/verdict.json"]  # a note, because the run is older

@@ -75,7 +75,7 @@ def test_healthy_candidate_launches_without_the_swapped_trial():
     assert "to_accept" not in data
     text = render_text(data, directory="X")
     assert text.startswith("LAUNCH  test: 1.5.0 against 1.4.2")
-    assert text.count("CPU 1.0× (0.9–1.1)") == 1
+    assert text.count("CPU 1.0×; ratios within ±0.1") == 1
     assert "swapped" not in text
 
 
