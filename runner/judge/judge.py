@@ -19,6 +19,7 @@ from runner.judge.excuses import doubts, forced_stops
 from runner.judge.excuses.host_stalls import HostStalls
 from runner.judge.excuses.run_excuses import RunExcuses
 from runner.judge.figures import recovery
+from runner.judge.figures.costs import cost_stats
 from runner.judge.figures.failover import Grace, failover, graces, missed_deadline
 from runner.judge.figures.peer_comparison import PeerComparisons
 from runner.judge.figures.propagation import propagation_stats
@@ -249,6 +250,7 @@ def judge(
         node_count=sum(not node.helper for node in index.nodes),
         duration_s=index.observed_until,
         caveats=tuple(caveats(index, expectations)) if verdict == "held" else (),
+        costs=cost_stats(index),
         comparison=compare(scenario, index, islice(journal, event_count)) if stages and not only else None,
     )
 

@@ -373,6 +373,10 @@ class Verdict:
     """
     comparison: TrialComparison | None = None
     """The measurements of two versions, from which a gate decides; only written if a step measures."""
+    costs: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    """Each measured fact at the average node, ``before``, ``during`` and ``after`` the faults: a counter's
+    gain per second, or else the mean. Only written if any was measured.
+    """
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -390,7 +394,7 @@ class Verdict:
             _drop_if_empty(waiver, "line")
         for stop in plain["stops"]:
             _drop_if_empty(stop, "overdue", "version")
-        _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats", "comparison")
+        _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats", "comparison", "costs")
         for expectation in plain["expectations"]:
             _drop_if_empty(expectation, "recovery_range_s", "standard", "source", "hints", "node_versions")
             _drop_if_empty(expectation, "shared_with", "unrecovered_s")

@@ -57,6 +57,10 @@ def measure(verdict: Verdict) -> dict[Metric, Measurement]:
             measurements.update(_propagation(pattern, spread))
         for name, load in verdict.workload.items():
             measurements.update(_workload(name, load))
+        for fact in (name for name in QUANTITIES if name in verdict.costs):
+            for phase in (one for one in PHASES if one in verdict.costs[fact]):
+                value = verdict.costs[fact][phase] * QUANTITIES[fact].scale
+                measurements[Metric(fact, "", phase)] = Measurement(value)
     except (TypeError, KeyError, AttributeError, ValueError, ArithmeticError) as error:
         raise VerdictError(f"the verdict is damaged: invalid figures ({error!r})") from None
     return measurements

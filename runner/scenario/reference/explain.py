@@ -18,7 +18,7 @@ from faults.chaostoolkit_fields import HttpProvider, Pauses, ProcessProvider, Py
 from faults.fields import Targets
 from faults.plugins import source_of
 from faults.registry import Registry
-from runner.evidence.observed.builtin_facts import RESOURCE_FACTS
+from runner.evidence.observed.builtin_facts import MEASURED_FACTS
 from runner.networks.config import Agent, DiscoveredNode, MetadataSource
 from runner.networks.deploy.config import Deploy
 from runner.networks.description import NodeList, StopSettings, UdpPeering, Version
@@ -264,7 +264,7 @@ def _plugin_source(registry: Registry[Any], name: str) -> dict[str, str]:
 
 def _topic_of_field(word: str) -> str | None:
     """Find the topic that explains a fact or field, preferring expectations, steps and targets."""
-    if word in (*GRAPH_FACTS, *COMPUTED_FACTS, *RESOURCE_FACTS, "height", "head", "finalized"):
+    if word in (*GRAPH_FACTS, *COMPUTED_FACTS, *MEASURED_FACTS, "height", "head", "finalized"):
         return "facts"
     preferred = {name: _PARTS[name] for name in ("expect", "step", "targets")}
     classes = {
