@@ -39,7 +39,7 @@ MEASURES: Mapping[str, Measure] = {
     "tail_latency": Measure("service", "tail latency", "ms", 50, 5),
     "failed_writes": Measure("service", "failed writes", "%", 1),
     "never_included": Measure("service", "writes never included", "%", 1),
-    "cpu": Measure("cost", "CPU", "% of a core", 1.5, 0.2),
+    "cpu": Measure("cost", "CPU", "% of a core", 1, 0.2),
     "traffic": Measure("cost", "traffic", "kB/s", 2, 0.1),
     "disk_growth": Measure("cost", "disk growth", "kB/s", 3, 0.5),
     "disk_writes": Measure("cost", "disk writes", "kB/s", 20, 2),
