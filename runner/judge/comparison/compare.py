@@ -26,8 +26,10 @@ from runner.state.occurrences import Event
 
 _MODULES = {module.__name__ for module in (comparisons, calls, log_kinds)}
 KINDS = ["programs", *(kind for kind, declared in EVENTS.items() if declared.__module__ in _MODULES)]
-TIMED = frozenset(["block_time", "finality_lag", "latency", "tail_latency", "failed_writes", "restart_time"])
-"""The measures that a busy host makes worse."""
+TIMED = frozenset(
+    ["block_time", "finality_lag", "latency", "tail_latency", "failed_writes", "restart_time", "log"]
+)
+"""The measures that a busy host makes worse. Nodes log warnings when they are slow."""
 STALLED = 0.05
 """The further fraction of a period that the host may take from the nodes, before that raises a doubt."""
 SLOWER_POLLS = 1.5
