@@ -18,6 +18,7 @@ from faults.fields import Duration
 from runner.engine import credentials, journal_entries
 from runner.engine.activities import Activities
 from runner.engine.agent_events import AgentEvents
+from runner.engine.calls.rounds import CallRounds
 from runner.engine.clock import Events, RunClock
 from runner.engine.control.handlers import ControlRequests
 from runner.engine.control.server import ControlServer
@@ -85,14 +86,6 @@ MAX_START_WAIT_S = 60.0
 NO_SAMPLES_TIMEOUT_S = 60.0
 SLICE_S = 0.25
 """How long the event loop works on a backlog before it runs its timers."""
-
-
-class _NoRounds:
-    def start(self, step: str | None) -> None:
-        pass
-
-    def poll(self) -> bool:
-        return True
 
 
 class _Interrupted(Exception):
@@ -187,7 +180,8 @@ class LiveRun:
         self._genesis = Genesis(self.driver, self.clock, self.watch.facts)
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
-        self._periods = Periods(self.clock, self.watch, self.write, _NoRounds())
+        self._calls = CallRounds(self)
+        self._periods = Periods(self.clock, self.watch, self.write, self._calls)
         self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis, self._periods.postpones)
         self._steady_state = SteadyStateWait(self, phase * self.observation.sampling_interval_s, TICK_S)
         self._phase, self._gate_check = phase, GateCheck(gate_needs, needs_all_checks=needs_all_checks)
@@ -243,6 +237,7 @@ class LiveRun:
         self.observation.follow(record)
         self.programs.follow(record)
         self._periods.follow(record)
+        self._calls.follow(record)
         if self._listener is not None:
             self._listener(record)
 

@@ -199,7 +199,7 @@ class Call:
 
     name: str
     request: Observe
-    about: Literal["final", "node", "missing"] = "node"
+    about: Literal["final", "state", "node", "missing"] = "node"
     take: Mapping[str, str] = field(default_factory=dict)
     ignore: tuple[str, ...] = ()
     groups: tuple[str, ...] = ()

@@ -13,7 +13,7 @@ from faults import fact_sets
 REQUEST_FIELDS = ("path", "post", "command")
 """The fields of an agent's query that can have such parameters."""
 _REFERENCE = re.compile(r"\$\$|(?P<hex_prefix>0x)?\$fact\.(?P<name>[a-z][a-z0-9_]*)")
-_ARGUMENT = re.compile(r"\w[\w.:+/=@-]*", re.ASCII)
+PLAIN_WORD = re.compile(r"\w[\w.:+/=@-]*", re.ASCII)
 """A node chooses its facts, so they must not add options or shell syntax to a command."""
 MAX_CHARS = 1024
 
@@ -79,6 +79,6 @@ def _parameter_text(match: re.Match[str], facts: Mapping[str, Any], field: str) 
     if hex_prefix and type(value) is int:
         return hex(value)
     text = hex_prefix + (value if isinstance(value, str) else json.dumps(value))
-    if field == "command" and not _ARGUMENT.fullmatch(text):
+    if field == "command" and not PLAIN_WORD.fullmatch(text):
         raise _Unusable(f"its parameter '{name}' is not a plain word, as a command requires")
     return quote(text, safe="") if field == "path" else text

@@ -6,8 +6,10 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import Any
 
+from runner.judge.comparison.answers import answer_changes
 from runner.judge.comparison.costs import costs
 from runner.judge.comparison.error_lines import error_line_changes
+from runner.judge.comparison.metrics import metric_changes
 from runner.judge.comparison.pace import pace
 from runner.judge.comparison.peers import lost_peers
 from runner.judge.comparison.periods import Period, periods_of
@@ -16,7 +18,7 @@ from runner.judge.comparison.releases import release_names
 from runner.judge.comparison.service import service
 from runner.judge.comparison.sides import Outcome, Pair, Side, whole_network
 from runner.judge.comparison.trial import ComparedTrial
-from runner.records.comparison import Design, Examined, Figure, TrialComparison
+from runner.records.comparison import Change, Design, Examined, Figure, TrialComparison
 from runner.records.events import calls, comparisons, log_kinds
 from runner.records.events.union import EVENTS
 from runner.scenario.model import Scenario
@@ -56,8 +58,11 @@ def compare(scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -
         early = Examined("block_time", problem="the halt came before any period; schedule it later")
         return TrialComparison(design, *release_names(trial, events["programs"]), examined=(early,))
     outcomes = list(_measure(trial, readings))
-    changes, examined = error_line_changes(trial)
-    outcomes += examined
+    changes: list[Change] = []
+    for part in (answer_changes, error_line_changes, metric_changes):
+        found, examined = part(trial)
+        changes += found
+        outcomes += examined
     return TrialComparison(
         design,
         *release_names(trial, events["programs"]),

@@ -1,1 +1,55 @@
 """Events with the answers of both versions to the same read calls."""
+
+from collections.abc import Mapping, Sequence
+from typing import Literal, NotRequired, TypedDict
+
+from runner.records.events.base import Since, Stamped
+
+ITEM, ANY_KEY = "[]", "*"
+"""In a path: the items of a list, and the members of an object whose keys are data, such as hashes."""
+Subject = Literal["final", "state", "node", "missing", "metrics"]
+
+
+def path_text(path: Sequence[str]) -> str:
+    """Format a path, as in ``block.txs[].hash``."""
+    return "".join(part if part == ITEM else f".{part}" for part in path).removeprefix(".")
+
+
+class Reply(TypedDict):
+    """The same reply to the same arguments. ``nodes`` names a node once for each time that it gave it.
+
+    An ``answer`` has the index of its ``document``. An ``error`` is an error code or null, ``closed`` a
+    refused or reset connection, and ``silence`` a timeout. ``unusable`` is no evidence about the node.
+    """
+
+    arguments: str
+    nodes: Sequence[str]
+    kind: Literal["answer", "error", "closed", "silence", "unusable"]
+    outcome: str
+    slowest_s: float
+    document: NotRequired[int]
+    message: NotRequired[str]
+
+
+class AnswersEvent(Stamped, Since):
+    """The replies of one group to one read call, in the round after ``step``, or before the first step.
+
+    A document has a row for each of its fields: the index of the path in ``paths``, the JSON types, whether
+    some of the parent objects lack the field, a salted hash of the values, and one that ignores their order.
+    A hash is empty if it is not compared. ``contents`` has the arguments that each block offered, and
+    ``examples`` the arguments and both values of fields in which the versions differed.
+    """
+
+    event: NotRequired[Literal["answers"]]
+    step: str | None
+    group: str
+    call: str
+    about: Subject
+    from_preset: bool
+    timeout_s: float
+    replies: Sequence[Reply]
+    paths: Sequence[Sequence[str]]
+    documents: Sequence[Sequence[tuple[int, str, bool, str, str]]]
+    contents: Mapping[str, Sequence[str]]
+    examples: Mapping[str, tuple[str, str, str]]
+    problem: NotRequired[str]

@@ -33,6 +33,7 @@ _KEYS = (
     "ran_against",
     "observe",
     "calls",
+    "calls_from",
     "protocol",
     "send",
     "find",

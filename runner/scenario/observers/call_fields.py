@@ -71,10 +71,11 @@ class CallFields(Values):
     """Makes the request a subscription, whose first event is the response: over a WebSocket, as server-sent
     events, or as JSON lines after an acknowledgement.
     """
-    about: Literal["final", "node", "missing"] | None = None
-    """Subject of the call. For ``final`` data, values are compared. For the ``node`` or the tip of its chain,
-    only fields and types are. For a ``missing`` object, the error code or the empty response must stay the
-    same. Default: ``final`` for a call with an argument that is no subscription, otherwise ``node``.
+    about: Literal["final", "state", "node", "missing"] | None = None
+    """Subject of the call. For ``final`` data, values are compared. ``state`` is final data that a node may
+    prune, so an error counts only for a recent block. For the ``node`` or the tip of its chain, only fields
+    and types are compared. For a ``missing`` object, the error code or the empty response must stay the same.
+    Default: ``final`` for a call with an argument, unless it subscribes; otherwise ``node``.
     """
     take: dict[FactName, JsonPath] | None = None
     """Arguments for later calls, each with its path in the response. Besides JMESPath's own functions, paths
@@ -104,7 +105,8 @@ class CallFields(Values):
 
 def arguments_of(request: Observe, body: str | None = None) -> frozenset[str]:
     """Return the arguments that a request needs: ``height``, ``key`` and the like, and ``arg.NAME``."""
-    text = json.dumps([request.http, request.sent, request.params, request.command, body], default=str)
+    parts = [request.http, request.sent, request.params, request.command, dict(request.headers), body]
+    text = json.dumps(parts, default=str)
     return frozenset(match[0][1:] for match in ARGUMENT.finditer(text) if match[0] != "$$")
 
 

@@ -399,6 +399,11 @@ def parse_preset(file: PresetFile) -> Preset | None:
         )
         queries = tuple(replace(query, protocol=protocol) for query in queries)
     inherited = preset_calls(queries)
+    if (other := file.data.get("calls_from")) in presets() and other != file.name:
+        inherited += preset_calls(preset(other).queries)
+    elif other is not None:
+        text = f"'calls_from' must name another bundled preset ({', '.join(presets())})"
+        file.report.add(("calls_from",), text)
     own = read_calls(file.data.get("calls"), ("calls",), file.context, inherited=inherited, groups=None)
     calls = {call.name: call for call in (*inherited, *(connected(call, queries) for call in own))}
     queries = tuple(
