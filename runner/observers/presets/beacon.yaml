@@ -62,3 +62,50 @@ observe:
       peers: >-
         data[?state == 'connected'].[(contains(last_seen_p2p_address || '', '/p2p/') && last_seen_p2p_address)
         || join('/p2p/', [last_seen_p2p_address || '', peer_id])][]
+# The calls were checked against the specification, but have not run against a real client.
+calls:
+  /beacon/headers:
+    http: /eth/v1/beacon/headers/$height
+    take:
+      root: data.root
+      proposer: data.header.message.proposer_index
+      # A client replays blocks to rebuild an old state, which is cheap only on a short chain.
+      slot: (to_number(data.header.message.slot) < `2000` && data.header.message.slot) || null
+  /beacon/headers (root): {http: /eth/v1/beacon/headers/$arg.root}
+  /beacon/blocks: {http: /eth/v2/beacon/blocks/$arg.root}
+  /beacon/blocks (slot): {http: /eth/v2/beacon/blocks/$height}
+  /beacon/blocks/root: {http: /eth/v1/beacon/blocks/$height/root}
+  /beacon/blocks/attestations: {http: /eth/v2/beacon/blocks/$arg.root/attestations}
+  /beacon/blinded_blocks: {http: /eth/v1/beacon/blinded_blocks/$arg.root}
+  /beacon/blob_sidecars: {http: '/eth/v1/beacon/blob_sidecars/$arg.root?indices=0', about: state}
+  /beacon/states/root: {http: /eth/v1/beacon/states/$arg.slot/root, about: state}
+  /beacon/states/fork: {http: /eth/v1/beacon/states/$arg.slot/fork, about: state}
+  /beacon/states/finality_checkpoints: {http: /eth/v1/beacon/states/$arg.slot/finality_checkpoints, about: state}
+  /beacon/states/randao: {http: /eth/v1/beacon/states/$arg.slot/randao, about: state}
+  /beacon/states/validators: {http: /eth/v1/beacon/states/$arg.slot/validators/$arg.proposer, about: state}
+  /beacon/states/validators (filter):
+    http: /eth/v1/beacon/states/$arg.slot/validators
+    post: {ids: ['0', '1'], statuses: [active_ongoing]}
+    about: state
+  /beacon/states/validator_balances:
+    {http: '/eth/v1/beacon/states/$arg.slot/validator_balances?id=$arg.proposer', about: state}
+  /beacon/states/committees: {http: '/eth/v1/beacon/states/$arg.slot/committees?slot=$arg.slot', about: state}
+  /beacon/states/sync_committees: {http: /eth/v1/beacon/states/$arg.slot/sync_committees, about: state}
+  /beacon/rewards/blocks: {http: /eth/v1/beacon/rewards/blocks/$arg.slot, about: state}
+  /beacon/states/validators (head): {http: /eth/v1/beacon/states/head/validators/0}
+  /beacon/light_client/finality_update: {http: /eth/v1/beacon/light_client/finality_update}
+  /beacon/pool/voluntary_exits: {http: /eth/v1/beacon/pool/voluntary_exits}
+  /beacon/genesis: {http: /eth/v1/beacon/genesis, about: final}
+  /config/spec: {http: /eth/v1/config/spec, about: final}
+  /config/fork_schedule: {http: /eth/v1/config/fork_schedule, about: final}
+  /config/deposit_contract: {http: /eth/v1/config/deposit_contract, about: final}
+  /node/peer_count: {http: /eth/v1/node/peer_count}
+  /beacon/headers (missing): {http: /eth/v1/beacon/headers/999999999, about: missing}
+  /beacon/blocks (missing):
+    http: /eth/v2/beacon/blocks/0x5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e
+    about: missing
+  /beacon/blocks (invalid): {http: /eth/v2/beacon/blocks/invalid, about: missing}
+  /beacon/states/validators (missing): {http: /eth/v1/beacon/states/head/validators/999999999, about: missing}
+  /events block: {http: '/eth/v1/events?topics=block', subscribe: events, timeout: 25s}
+  /events head: {http: '/eth/v1/events?topics=head', subscribe: events, timeout: 25s}
+  metrics: {prometheus: /metrics, ports: {metrics: 5054}}

@@ -40,3 +40,69 @@ observe:
   - facts:
       height: (started == `true` && applied) || null
       synced: started == `true` && reports_synced
+# The calls were checked against the API's definitions and recorded responses, but have not run against a real node.
+# A layer may be reverted, so only objects that are named by their ID are compared by value.
+calls:
+  NetworkService/Info:
+    grpc: spacemesh.v2alpha1.NetworkService/Info
+    about: final
+  LayerService/List (range):
+    grpc: spacemesh.v2alpha1.LayerService/List
+    params: {start_layer: $height, end_layer: $height, limit: 5}
+    about: node
+  RewardService/List:
+    grpc: spacemesh.v2alpha1.RewardService/List
+    params: {start_layer: $height, end_layer: $height, limit: 5}
+    about: node
+    take: {coinbase: 'rewards[0].coinbase', smesher: 'rewards[0].smesher'}
+  RewardService/List (coinbase):
+    grpc: spacemesh.v2alpha1.RewardService/List
+    params: {coinbase: $arg.coinbase, limit: 2, offset: 1, sort_order: DESC}
+    about: node
+  AccountService/List:
+    grpc: spacemesh.v2alpha1.AccountService/List
+    params: {addresses: [$arg.coinbase], limit: 1}
+    about: node
+  ActivationService/List (smesher):
+    grpc: spacemesh.v2alpha1.ActivationService/List
+    params: {smesher_id: [$arg.smesher], limit: 1}
+    about: node
+    take: {activation: 'activations[0].id'}
+  ActivationService/List:
+    grpc: spacemesh.v2alpha1.ActivationService/List
+    params: {id: [$arg.activation], limit: 1}
+  TransactionService/List (layer):
+    grpc: spacemesh.v2alpha1.TransactionService/List
+    params: {start_layer: $height, end_layer: $height, limit: 1, include_result: true}
+    about: node
+    take: {tx: 'transactions[0].tx.id', raw: 'transactions[0].tx.raw'}
+  TransactionService/List:
+    grpc: spacemesh.v2alpha1.TransactionService/List
+    params: {txid: [$arg.tx], limit: 1}
+  TransactionService/ParseTransaction:
+    grpc: spacemesh.v2alpha1.TransactionService/ParseTransaction
+    params: {transaction: $arg.raw}
+  TransactionService/EstimateGas:
+    grpc: spacemesh.v2alpha1.TransactionService/EstimateGas
+    params: {transaction: $arg.raw}
+  MalfeasanceService/List:
+    grpc: spacemesh.v2alpha1.MalfeasanceService/List
+    params: {limit: 1}
+  LayerService/List (missing):
+    grpc: spacemesh.v2alpha1.LayerService/List
+    params: {start_layer: 999999999, end_layer: 999999999, limit: 1}
+    about: missing
+  LayerService/List (no limit):
+    grpc: spacemesh.v2alpha1.LayerService/List
+    about: missing
+  TransactionService/List (missing):
+    grpc: spacemesh.v2alpha1.TransactionService/List
+    params: {txid: [Xl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl5eXl4=], limit: 1}
+    about: missing
+  LayerStreamService/Stream:
+    grpc: spacemesh.v2alpha1.LayerStreamService/Stream
+    params: {start_layer: $height, watch: true}
+    messages: 1
+    ports: {private: 9093}
+    about: node
+  metrics: {prometheus: /metrics, ports: {metrics: 1010}}
