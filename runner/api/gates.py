@@ -24,6 +24,7 @@ from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder, GateFolderError, to_json
 from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network, resumed_params
 from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
+from runner.campaigns.trials.sources import WAIVERS_CHANGED
 from runner.networks.base import NetworkError
 from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError, RunDirectory
@@ -131,6 +132,7 @@ def gate(
         if pods:
             definition = replace(definition, image=pods.image)
         definition = pins.apply(definition, folder.path, loaded_gate.scenarios)
+        definition = resume.with_retired_series(definition, stored) if stored else definition
 
     flags: dict[str, object] = {
         "allow_exec": session.allow_exec,
@@ -167,11 +169,19 @@ def gate(
         )
         data = _run(definition, scheduler, folder, commands)
         # A resumed gate can launch without a new trial, so it may not have tested the current files.
-        if stored and data["answer"] == "launch" and len(data["trials"]) == earlier_count:
+        earlier_runs = {entry.attempt.run for entry in stored.history.entries.values()} if stored else set()
+        if data["answer"] == "launch" and {trial["run"] for trial in data["trials"]} <= earlier_runs:
             output.warn("no trial was left to run; the decision is about the recorded inputs")
-        if session.exports:
+        if session.exports and data["ended_by"] != WAIVERS_CHANGED:
             keys = ("gate", "answer", "reasons", "compared", "comparisons")
             session.exports.emit("gate", {key: data[key] for key in keys if key in data})
+    if data["ended_by"] == WAIVERS_CHANGED:
+        session.finish(GateResult(folder.path, data, is_complete=False))  # raises after a Ctrl-C
+        session.note(f"{WAIVERS_CHANGED}; resuming with the new ones")
+        return gate(
+            folder.path, baseline=baseline, params=params, run_all=run_all, sign=sign,
+            keep_failed=keep_failed, in_cluster=in_cluster, **options,
+        )  # fmt: skip
     return session.finish(_complete(folder.path, data, signing_key, commands))
 
 
@@ -206,6 +216,8 @@ def _run(
         # because it is invalid cannot be repaired by more trials, so it is stored as over instead.
         stopped_as_invalid = scheduler.ended_by == scheduler.decision().invalid
         ended_by = "" if stopped_as_invalid else scheduler.ended_by
+        if not scheduler.ended_by and resume.has_other_waivers(gate, folder.path):
+            ended_by = WAIVERS_CHANGED
         data = to_json(
             gate,
             final.decision,

@@ -175,6 +175,7 @@ class Gate:
     accept: tuple[DifferenceWaiver, ...] = field(default=(), kw_only=True)
     """The network's waivers of differences from the previous version."""
     accept_place: ListPlace = field(default=ListPlace(), kw_only=True)
+    waive_place: ListPlace = field(default=ListPlace(), kw_only=True)
 
     def trials(self) -> int:
         """Return the total number of planned trials."""

@@ -1,50 +1,63 @@
-"""Preconditions for resuming a campaign: exclusive access to its folder and unchanged inputs."""
+"""Preconditions for resuming a campaign: exclusive access to its folder and unchanged inputs.
+
+Only the waivers of a gate's network files may change.
+"""
 
 from __future__ import annotations
 
 import fcntl
+import hashlib
 import os
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
+from functools import cache, partial
 from pathlib import Path
 
 from faults.agent.processes.executables import is_program
 from runner.campaigns import trial_identity
-from runner.campaigns.attestation import resume_check
-from runner.campaigns.gate import state
+from runner.campaigns.attestation import manifest, resume_check
+from runner.campaigns.gate import folder, state
+from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.gate.gate_file import network_file_of, scenario_of
+from runner.campaigns.gate.state import GateState
 from runner.campaigns.gate.tally import identity_of, short_list
-from runner.campaigns.model import Baseline, Gate
-from runner.campaigns.trials import trial_records
-from runner.campaigns.trials.history import read_history, unrecorded
+from runner.campaigns.model import Baseline, Gate, Series
+from runner.campaigns.trials import trial_records, waiver_changes
+from runner.campaigns.trials.history import History, read_history, unrecorded
 from runner.campaigns.trials.sources import Sources, first_sources
+from runner.campaigns.trials.waiver_changes import DeclaredWaiver, WaiverRecord, WaiverSections
 from runner.records.run_directory import DirectoryError
+from runner.scenario.model import Scenario
 
 ORPHAN_TIMEOUT_S = 180.0
 """How long trials may take to heal and end after their campaign was killed."""
+_Scenarios = Callable[[str], list[Scenario]]
+"""Loads the scenarios that now stand for a series."""
 
 
 def sources_of(gate: Gate) -> Sources:
     """Return a gate's scenario files, network files and reset programs, and the image that runs it."""
     file_pairs = {(series.file, series.network) for series in gate.series}
-    files = {
-        path
-        for scenario_file, network_file in file_pairs
-        for path in (scenario_file, network_file or network_file_of(scenario_file))
-        if path
-    }
+    files = {scenario_file for scenario_file, _ in file_pairs}
+    networks = {network_file or network_file_of(scenario_file) for scenario_file, network_file in file_pairs}
     # Any argument of the reset command may name a program, relative to the gate file.
     reset_arguments = gate.reset.run if gate.reset else ()
     reset_paths = (os.path.join(gate.folder, argument) for argument in reset_arguments)
-    return Sources([*files, *filter(is_program, reset_paths)], gate.image)
+    return Sources([*files, *filter(is_program, reset_paths)], gate.image, networks=networks - {""})
 
 
 def changes(gate: Gate, campaign: Path) -> list[str]:
     """Describe the gate's inputs that have changed since the trials in the folder ``campaign`` ran."""
-    history = read_history(campaign)
+    return _changes(gate, read_history(campaign, as_run=True), cache(partial(_scenario_for, gate)))
+
+
+def _changes(
+    gate: Gate, history: History, scenario_for: _Scenarios, *, ignore_waivers: bool = False
+) -> list[str]:
     # First compare the gate's own sources, such as the scenario files, with their hashes at its start.
     sources = sources_of(gate)
     original_hashes = first_sources(entry.attempt for entry in history.entries.values())
@@ -54,13 +67,52 @@ def changes(gate: Gate, campaign: Path) -> list[str]:
     local_series = () if gate.image else gate.series  # trials in pods read the image's files
     for series in local_series:
         recorded = identity_of([r for r in results if r.trial.series == series.name])
-        if recorded.settings and (scenario := scenario_of(series)):
-            changed += trial_identity.changes_since(recorded, scenario)
+        if recorded.settings and (scenarios := scenario_for(series.name)):
+            recorded = replace(recorded, settings={}) if _is_retired(series) else recorded
+            changed += trial_identity.changes_since(recorded, scenarios[0], ignore_waivers=ignore_waivers)
     return list(dict.fromkeys(changed))
 
 
+def with_retired_series(gate: Gate, stored: GateState) -> Gate:
+    """Add the series that have trials, but that changed waivers have split or joined since.
+
+    Their scenarios run again in the new series. The earlier trials stay, because their failures still count.
+    """
+    current = {series.name for series in gate.series}
+    started = {entry.attempt.trial.series for entry in stored.history.entries.values()}
+    retired = [
+        replace(
+            series,
+            times=0,
+            file=successors[0].file,
+            network=successors[0].network,
+            shares=successors[0].shares,
+            timelines={},
+        )
+        for series in stored.gate.series
+        if series.name in started - current and (successors := _successors(gate, series.name))
+    ]
+    return replace(gate, series=(*gate.series, *retired))
+
+
+def _is_retired(series: Series) -> bool:
+    return bool(series.role) and not series.timelines
+
+
+def _successors(gate: Gate, name: str) -> list[Series]:
+    """Return the series of this name, or else those that now run its scenarios."""
+    running = [series for series in gate.series if not _is_retired(series)]
+    if (same := [series for series in running if series.name == name]) or not gate.candidate:
+        return same
+    return [one for one in running if set(scenario_names([name])) & set(scenario_names([one.name]))]
+
+
+def _scenario_for(gate: Gate, name: str) -> list[Scenario]:
+    return list(filter(None, map(scenario_of, _successors(gate, name))))
+
+
 def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, again: str = "") -> None:
-    """Check that the trials in the folder ``path`` are still valid, then store the gate's definition there.
+    """Check that the trials in the folder ``path`` are still valid, then store the gate and its waivers.
 
     Raises GateFolderError if results or inputs have changed, advising the command ``again``, and
     DirectoryError.
@@ -72,12 +124,54 @@ def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, again: str =
             f"{path}: cannot resume, because its results cannot be verified: {short_list(altered)}; "
             f"restore them, or start again: {again}"
         )
-    if changed := changes(gate, path):
+    history, sources = read_history(path, as_run=True), sources_of(gate)
+    attempts, scenario_for = (
+        [entry.attempt for entry in history.entries.values()],
+        cache(partial(_scenario_for, gate)),
+    )
+    has_changed = waiver_changes.declared_in(history.waivers) != sources.waivers
+    # Earlier releases recorded no waivers, and hashed the whole file, which then cannot have changed.
+    is_amended = has_changed and first_sources(attempts) == sources.hashes()
+    was_amended = any(record.after for record in history.waivers)
+    if changed := _changes(gate, history, scenario_for, ignore_waivers=is_amended or was_amended):
         raise GateFolderError(
             f"{path}: cannot resume, because inputs have changed: {short_list(changed)}; "
             f"restore them, or start again: {again}"
         )
+    if has_changed:
+        record = (
+            _amendment(path, history, sources.waivers, scenario_for)
+            if is_amended
+            else WaiverRecord(0, sources.waivers)
+        )
+        trial_records.create(path, attempts)
+        waiver_changes.append(path, record)
     state.define(path, gate, baseline)
+
+
+def _amendment(
+    path: Path, history: History, declared: tuple[DeclaredWaiver, ...], scenario_for: _Scenarios
+) -> WaiverRecord:
+    """Return the record of changed waivers, with those that each earlier trial would now be given."""
+    series = {}
+    for name in dict.fromkeys(entry.attempt.trial.series for entry in history.entries.values()):
+        if not (sections := [WaiverSections.of(scenario.resolved) for scenario in scenario_for(name)]):
+            raise GateFolderError(
+                f"{path}: cannot resume, because the new waivers leave out {name}; start a new gate"
+            )
+        first, *others = sections
+        added = [waiver for other in others for waiver in other.waive if waiver not in first.waive]
+        series[name] = replace(first, waive=[*first.waive, *added])
+    answer = evidence = ""
+    with suppress(GateFolderError, manifest.ManifestError):
+        answer = folder.read(path).answer
+        evidence = hashlib.sha256(manifest.read(path)[1]).hexdigest()
+    return WaiverRecord(len(history.entries), declared, series, answer, evidence)
+
+
+def has_other_waivers(gate: Gate, path: Path) -> bool:
+    """Return whether the network files now have other waivers than the gate in the folder applies."""
+    return waiver_changes.declared_in(waiver_changes.read(path)[0]) != sources_of(gate).waivers
 
 
 @contextmanager

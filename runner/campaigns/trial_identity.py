@@ -38,6 +38,10 @@ _INTERPRETER = re.compile(
     r"/(bin|shims)/(python|pypy|(ba|da|a|z)?sh|busybox|env|java|ruby|perl|php|lua|nodejs|deno|bun)[\d.]*$"
     r"|(^/usr|^/usr/local|/node/.*)/bin/node$"
 )
+_ACCEPT = re.compile(r"network\.accept(\.|$)")
+"""The waivers of differences. Only a gate's decision uses them, and no trial."""
+_WAIVERS = re.compile(r"(network\.waive|expect)(\.|$)")
+_LONE_WAIVER = re.compile(r"^network\.waive\.(?!\d)")
 _QUANTITY = re.compile(r"[\d.]{1,5} ?[a-z%]{0,6}")
 _OPTIONAL = ("network.context", ".found")
 """Absent in scenarios that are sent into the cluster, and before discovery. That is not a difference."""
@@ -124,13 +128,14 @@ class Identity:
         return cls(dict(data["settings"]), files, programs, _variables(data))
 
 
-def of_run(folder: Path) -> Identity:
+def of_run(folder: Path, amended: bytes = b"") -> Identity:
     """Read a trial's inputs (settings, files, programs and shell variables) from its run folder.
 
-    A part that is missing or damaged stays empty, and is then left out of comparisons.
+    A part that is missing or damaged stays empty, and is then left out of comparisons. ``amended`` replaces
+    the run's ``scenario.yaml``.
     """
     run = RunDirectory(folder)
-    scenario_text = read_file(run.scenario, shown="", problems=[]) or b""
+    scenario_text = amended or read_file(run.scenario, shown="", problems=[]) or b""
     settings, scenario_folder, plugins = _parsed(scenario_text)
     files = variables = None
     unhashed: tuple[str, ...] = ()
@@ -223,13 +228,21 @@ def _files_run_as_programs(identity: Identity) -> set[str]:
     return {name for name, file in (identity.files or {}).items() if (file.path, file.digest) in programs}
 
 
-def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
+def changes_since(recorded: Identity, scenario: Scenario, *, ignore_waivers: bool = False) -> list[str]:
     """Describe the inputs of ``scenario`` that have changed on this machine since a trial ran here.
 
     ``recorded`` is that trial's identity. This cannot detect changed programs on an existing network, because
-    only a run reports them. The caller must compare the next trial for that.
+    only a run reports them. The caller must compare the next trial for that. ``ignore_waivers`` skips the
+    settings that the network's waivers determine.
     """
     now = of_scenario(scenario)
+    if ignore_waivers:
+        recorded, now = (
+            replace(
+                one, settings={path: text for path, text in one.settings.items() if not _WAIVERS.match(path)}
+            )
+            for one in (recorded, now)
+        )
     if recorded.files is not None:
         # Files that the trial wrote are not inputs. Keep their recorded state, so that they compare equal.
         outputs = {name: file for name, file in recorded.files.items() if file.is_output}
@@ -326,6 +339,11 @@ def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Itera
     """
     if not before or not after or before == after:
         return
+    # A single waiver is the same as a list of one, and an empty list the same as none.
+    before, after = (
+        {_LONE_WAIVER.sub(r"\g<0>0.", path): value for path, value in side.items() if path != "network.waive"}
+        for side in (before, after)
+    )
     for path in {**before, **after}:
         old, new = before.get(path), after.get(path)
         is_optional_and_absent = path.endswith(_OPTIONAL) and None in (old, new)
@@ -451,6 +469,8 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str, Mapp
     # Make paths relative, so that the settings do not depend on where the project is checked out.
     values = {}
     for path, text in leaves:
+        if _ACCEPT.match(path):
+            continue
         portable_text = text.replace(f"{home}/", "./") if home else text
         values[path] = _masked(portable_text)
     return values, home, plugins.stored_hashes()

@@ -17,6 +17,7 @@ from runner.campaigns.gate.comparison import differences as difference_rule
 from runner.campaigns.gate.comparison.differences import Differences, differences_of
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
+from runner.campaigns.gate.waiver_state import WaiverState
 from runner.campaigns.model import Baseline, Gate, Result
 from runner.records.gate_gaps import Gap
 from runner.reports.digest.comparisons import RULE as DIFFERENCES
@@ -47,6 +48,7 @@ class Decision:
     """What a candidate's gate cannot test."""
     differences: Differences | None = field(default=None, kw_only=True)
     """None in a gate without a candidate."""
+    waivers: WaiverState = field(default=WaiverState(), kw_only=True)
 
     @property
     def is_refused_by_trials(self) -> bool:

@@ -14,6 +14,11 @@ Besides the definition, the decision and the trials, ``gate.json`` has these key
 - ``comparisons``: see ``Comparison``. The ``waiver`` of each is the one that accepts it, or that would.
 - ``unused_waivers``: each ``waiver`` of ``accept`` that accepted nothing, with the ``cause``.
 - ``to_accept``: the ``lines`` that accept the differences, and the ``command`` that then decides again.
+- ``to_waive``: the same for the failures that the previous version shares, with their ``waivers`` as data.
+- ``waiver_changes``: each change of the network's waivers: those ``added`` and ``removed``, the trials that
+  it came ``after``, and the decision and the hash of the manifest that it ``supersedes``.
+- ``judged_again``: what each trial that those changes concern ``was`` and ``is``. A ``missing`` trial cannot
+  count, for the given ``reason``, and is among ``interrupted``.
 """
 
 from __future__ import annotations
@@ -118,6 +123,7 @@ def definition(gate: Gate) -> dict[str, Any]:
         **_gaps_to_json(gate.gaps),
         **({"accept": [waiver.to_json() for waiver in gate.accept]} if gate.accept else {}),
         **({"accept_place": asdict(gate.accept_place)} if gate.accept_place.file else {}),
+        **({"waive_place": asdict(gate.waive_place)} if gate.waive_place.file else {}),
         "file": gate.file,
         "network": gate.network,
         "baseline": gate.baseline,
@@ -173,6 +179,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
         gaps=tuple(Gap(**entry) for entry in data.get("gaps", ())),
         accept=tuple(map(DifferenceWaiver.from_json, data.get("accept", ()))),
         accept_place=ListPlace(**data.get("accept_place", {})),
+        waive_place=ListPlace(**data.get("waive_place", {})),
     )
 
 
@@ -203,6 +210,7 @@ def to_json(
         **coverage.to_json(results),
         **regressions.to_json(gate, [*results, *decision.interrupted], decision.on_previous),
         **_differences_to_json(gate, decision, again),
+        **decision.waivers.to_json(gate.waive_place, again),
         "series": [_tally_to_json(tally) for tally in decision.tallies],
         "trials": [records.to_json(r) for r in results],
         "interrupted": [records.to_json(r) for r in decision.interrupted],

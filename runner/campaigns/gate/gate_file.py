@@ -168,6 +168,7 @@ def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
         gaps=tuple(known_gaps(reader.base.network, reader.scenarios, reader.unmet)),
         accept=accepted_differences(reader.base),
         accept_place=place_of(ACCEPT, reader.base),
+        waive_place=place_of("waive", reader.base),
         auto_jobs="parallel" not in fields.limits.model_fields_set,
     )
 

@@ -23,7 +23,7 @@ def load_resumed(file: Path) -> tuple[Path | None, GateState | None]:
         return None, None
     path = file if file.is_dir() else file.parent
     try:
-        return path, state.load(path)
+        return path, state.load(path, as_run=True)
     except GateFolderError as error:
         raise SetupError(str(error)) from error
 

@@ -15,8 +15,10 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns.gate import folder
+from runner.campaigns.gate.candidate.shared_failures import shared_waivers
 from runner.campaigns.gate.decision import Decision, decide
 from runner.campaigns.gate.folder import GateFolderError, StoredGate
+from runner.campaigns.gate.waiver_state import WaiverState
 from runner.campaigns.model import Baseline, Gate
 from runner.campaigns.trial_identity import Identity
 from runner.campaigns.trials.history import History, read_history
@@ -60,17 +62,21 @@ def decision_of(gate: Gate, history: History, baseline: Baseline | None) -> Deci
     decision = decide(
         gate, history.results, baseline, problems=history.problems, interrupted=history.interrupted
     )
-    return replace(decision, on_previous=tuple(history.on_previous))
+    waivers = WaiverState.of(history, shared_waivers(gate, history))
+    return replace(decision, on_previous=tuple(history.on_previous), waivers=waivers)
 
 
-def load(path: Path) -> GateState:
-    """Derive the state of the gate in a folder. Raises GateFolderError."""
+def load(path: Path, *, as_run: bool = False) -> GateState:
+    """Derive the state of the gate in a folder. Raises GateFolderError.
+
+    ``as_run`` saves judging the trials with changed waivers, for a caller that does not need the decision.
+    """
     with folder.open_json(definition_file(path)) as data:
         gate, baseline = folder.gate_of(data), _baseline_of(data["compared_with"])
     cache = None
     with suppress(GateFolderError):
         cache = folder.read(path)
-    history = read_history(path, never=gate.rules.never)
+    history = read_history(path, never=gate.rules.never, as_run=as_run)
     return GateState(gate, baseline, history, decision_of(gate, history, baseline), cache)
 
 

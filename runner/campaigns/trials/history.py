@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from runner.campaigns import trial_identity
-from runner.campaigns.model import GateTrial, Result
-from runner.campaigns.trials import trial_records
+from runner.campaigns.model import GateTrial, Outcome, Result
+from runner.campaigns.trials import rejudging, trial_records, waiver_changes
+from runner.campaigns.trials.symptoms import damage_in
 from runner.campaigns.trials.trial_records import TRIALS, Attempt, TrialExit
-from runner.campaigns.trials.trial_results import from_json, read_result
-from runner.records.exit_codes import ABORTED, INCONCLUSIVE
+from runner.campaigns.trials.trial_results import from_json, read_result, verdict_of
+from runner.campaigns.trials.waiver_changes import WaiverRecord, WaiverSections
+from runner.input_files import read_bytes
+from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
+from runner.records.run_directory import RunDirectory
 
 LOST = "the trial was started but left no verdict: it was killed, or is still running"
 
@@ -23,10 +28,18 @@ class Entry:
     attempt: Attempt
     result: Result
     problem: str = ""
+    as_run: Outcome | None = None
+    """The trial's own outcome, if ``result`` is the one under the gate's changed waivers."""
+    is_missing: bool = False
+    """Whether the trial cannot count under those waivers."""
+    scenario: bytes = b""
+    """Its ``scenario.yaml`` with those waivers."""
 
     @property
     def is_interrupted(self) -> bool:
-        """Whether the trial was stopped with its campaign while still inconclusive. It is then run again."""
+        """Whether the trial runs again: it is missing, or was inconclusive when its campaign stopped it."""
+        if self.is_missing:
+            return True
         ending = self.attempt.ending
         # Without a record of the trial's exit, the run's own folder tells whether it was interrupted.
         stopped = ending.cancelled if ending else self.result.ended == "interrupt"
@@ -40,6 +53,9 @@ class History:
 
     entries: dict[int, Entry] = field(default_factory=dict)
     damage: list[str] = field(default_factory=list)
+    waivers: Sequence[WaiverRecord] = ()
+    folder: Path | None = None
+    """The campaign's folder, if its trials may be judged again."""
 
     @property
     def problems(self) -> list[str]:
@@ -89,15 +105,18 @@ class History:
             if entry.result.began or not (entry.is_interrupted or entry.result.unsupported):
                 last_on_network[network] = sequence
         return [
-            result for sequence, result in by_sequence.items() if not self.entries[sequence].is_interrupted
+            result
+            for sequence, result in by_sequence.items()
+            if result.left_unhealthy or not self.entries[sequence].is_interrupted
         ]
 
 
-def read_history(campaign: Path, *, never: Sequence[str] = ()) -> History:
+def read_history(campaign: Path, *, never: Sequence[str] = (), as_run: bool = False) -> History:
     """Read all trials in a campaign's folder, and describe any damage to that folder.
 
     Each trial has a record, which the campaign wrote, and a run folder. A missing record counts as damage.
-    ``never`` names the predicates that no trial may violate.
+    ``never`` names the predicates that no trial may violate. Trials are judged with the gate's latest
+    waivers, unless ``as_run`` is set.
     """
     listed = _listed(campaign)  # first, because a running campaign lists a trial after it has recorded it
     records, damage = trial_records.read(campaign)
@@ -105,7 +124,13 @@ def read_history(campaign: Path, *, never: Sequence[str] = ()) -> History:
     for run in _runs_without_record(campaign, records):
         result = read_result(GateTrial(series=run, number=1), campaign / TRIALS / run)
         damage.append(f"{TRIALS}/{run} ({result.outcome}) has no record in {trial_records.FOLDER}/")
-    return History({record.sequence: read_entry(campaign, record, never) for record in records}, damage)
+    waivers, problems = waiver_changes.read(campaign)
+    entries = {record.sequence: read_entry(campaign, record, never) for record in records}
+    for sequence, entry in entries.items() if waivers and not as_run else ():
+        sections = waivers[-1].series.get(entry.attempt.trial.series)
+        if sections and sequence <= waivers[-1].after and entry.result.run:
+            entries[sequence] = _with_waivers(campaign / TRIALS / entry.result.run, entry, sections, never)
+    return History(entries, [*damage, *problems], waivers, None if as_run else campaign)
 
 
 def _runs_without_record(campaign: Path, records: Sequence[Attempt]) -> list[str]:
@@ -155,6 +180,10 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
         result = replace(result, identity=trial_identity.of_run(folder))
     else:
         result = Result(attempt.trial, "", "inconclusive", ABORTED, (message,), unchecked=tuple(never))
+    return _entry(attempt, ending, result)
+
+
+def _entry(attempt: Attempt, ending: TrialExit | None, result: Result) -> Entry:
     problem = ""
     if ending:
         problem = _mismatch(attempt, ending, result)
@@ -165,6 +194,63 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
         if assessment.confirms_never and result.outcome == "held":
             result = replace(result, unchecked=())
     return Entry(attempt, result, problem)
+
+
+def _with_waivers(folder: Path, entry: Entry, sections: WaiverSections, never: Sequence[str]) -> Entry:
+    """Return a trial's entry under other waivers. A failure stands unless it is seen to be waived."""
+    stored = amended = b""
+    try:
+        stored = read_bytes(RunDirectory(folder).scenario)
+        amended = rejudging.amended_scenario(stored, sections)
+        if stored != amended:
+            result = replace(entry.result, identity=trial_identity.of_run(folder, amended))
+            entry = replace(entry, result=result, scenario=amended)
+        if entry.problem or not rejudging.is_concerned(stored, amended):
+            return entry
+        return replace(_judged_again(folder, entry, amended, never), scenario=amended)
+    except rejudging.UNREADABLE as error:
+        if not entry.result.held or (amended and rejudging.only_adds(stored, amended)):
+            return entry
+        return _missing(replace(entry, as_run="held"), f"it cannot be judged again: {error}")
+
+
+def _judged_again(folder: Path, entry: Entry, amended: bytes, never: Sequence[str]) -> Entry:
+    attempt, ending, earlier, original = entry.attempt, entry.attempt.ending, entry.result, None
+    with suppress(OSError, ValueError):
+        original = verdict_of(RunDirectory(folder))
+    judgement = rejudging.judge_again(folder, amended, original)
+    verdict = judgement.verdict
+    if original is None or not {one.kind for one in earlier.damage} <= {
+        one.kind for one in damage_in(original)
+    }:
+        return replace(entry, result=replace(earlier, damage=earlier.damage or damage_in(verdict)))
+    if ending:
+        waived = {one.check for one in verdict.waivers}
+        ending = replace(
+            ending,
+            outcome=verdict.verdict,
+            exit_code=verdict.exit_code
+            if ending.exit_code in (HELD, VIOLATED, INCONCLUSIVE)
+            else ending.exit_code,
+            broken=tuple(name for name in ending.broken if name not in waived),
+            damage=(),
+        )
+    result = read_result(attempt.trial, folder, never=never, judgement=judgement)
+    entry = replace(
+        _entry(attempt, ending, replace(result, identity=earlier.identity)), as_run=earlier.outcome
+    )
+    if entry.result.outcome == "violated" or entry.result.exit_code == NOT_HEALED or entry.is_interrupted:
+        return entry
+    if result.ended == "violated":
+        return _missing(entry, "it ended early, at a failure that is now waived")
+    if result.gaps or result.obstacle:  # the engine found these, and the judge only repeats them
+        return _missing(entry, "it ended before its first fault")
+    return _missing(entry, judgement.lacks) if judgement.lacks else entry
+
+
+def _missing(entry: Entry, reason: str) -> Entry:
+    result = replace(entry.result, outcome="inconclusive", exit_code=ABORTED, reasons=(reason,))
+    return replace(entry, result=result, is_missing=True)
 
 
 def _with_recorded_exit(result: Result, ending: TrialExit) -> Result:

@@ -72,19 +72,24 @@ def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
 
 
 def examine(
-    run: RunDirectory, verdict: Verdict, never: Sequence[str], *, complete: bool
+    run: RunDirectory,
+    verdict: Verdict,
+    never: Sequence[str],
+    *,
+    complete: bool,
+    scenario: Scenario | None = None,
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Check a trial against the gate's ``never`` predicates; return the violated and the unconfirmed ones.
 
     A predicate is unconfirmed if the trial neither violated it nor proved that it held. That is so if its
     result is unknown, if the run's files cannot be read, or if a trial that did not hold stopped before the
-    end of its plan (``complete`` is false).
+    end of its plan (``complete`` is false). ``scenario`` replaces the run's own.
     """
     if not never:
         return (), ()
     complete = complete or verdict.verdict == "held"
     try:
-        scenario = stored_scenario(read_bytes(run.scenario))
+        scenario = scenario or stored_scenario(read_bytes(run.scenario))
         results = set(_results(scenario, run, verdict, never))
     except (OSError, ValueError, JournalError):
         return (), tuple(never)
@@ -93,7 +98,7 @@ def examine(
     return tuple(sorted(violated)), tuple(sorted(unchecked))
 
 
-@lru_cache(maxsize=8)
+@lru_cache(maxsize=128)
 def stored_scenario(text: bytes, *, allow_exec: bool = False) -> Scenario:
     """Load a run's ``scenario.yaml`` without reading any other file. Raises ValueError."""
     data = yaml_parser.read(text, "scenario.yaml").data

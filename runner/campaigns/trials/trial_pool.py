@@ -17,7 +17,7 @@ from runner.advised_commands import command
 from runner.campaigns.model import GateTrial, Reset
 from runner.campaigns.trials import network_reset, trial_records
 from runner.campaigns.trials.history import Entry, History, read_entry, read_history
-from runner.campaigns.trials.sources import Sources, first_sources
+from runner.campaigns.trials.sources import WAIVERS_CHANGED, Sources, first_sources
 from runner.campaigns.trials.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
 from runner.campaigns.trials.trial_records import TRIALS, Attempt, TrialExit
 from runner.campaigns.trials.trial_results import read_result
@@ -110,6 +110,8 @@ class TrialPool:
         is_used = network and {network, None} & self._used_networks
         if self.sources and (changed := self.sources.changed(first_sources(self._started))):
             self.failure = f"{abbreviate(changed, 3)} changed after the first trial; restore it to resume"
+        elif self.sources and self.sources.has_other_waivers():
+            self.failure = WAIVERS_CHANGED
         elif self.reset and is_used and network not in self._freshly_reset:  # not reset since its last trial
             self._begin_reset(self.reset, network, trial, request)
         else:

@@ -14,6 +14,7 @@ from typing import Any, get_args
 
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.campaigns.trials.never_rule import examine, stored_scenario
+from runner.campaigns.trials.rejudging import Judgement
 from runner.campaigns.trials.symptoms import damage_in, failures_in, is_idle
 from runner.input_files import read_bytes, read_json
 from runner.judge.judge import index_of, judge
@@ -32,16 +33,23 @@ _MILESTONE = re.compile(rb'"event": ?"(steady|end)"')
 _CONTAINER_OR_STEADY = re.compile(rb'"event": ?"(container|steady)')
 
 
-def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), message: str = "") -> Result:
+def read_result(
+    trial: GateTrial,
+    folder: Path,
+    *,
+    never: Sequence[str] = (),
+    message: str = "",
+    judgement: Judgement | None = None,
+) -> Result:
     """Read the result in a run folder; ``message`` is the reason to give if it has no verdict.
 
     ``never`` names the predicates, such as ``no_crash``, that no trial may violate. Those that the run could
-    not confirm are listed in ``unchecked``.
+    not confirm are listed in ``unchecked``. A ``judgement`` replaces the run's verdict.
     """
     directory = RunDirectory(folder)
     reached_steady_state, end_reason, cause, detail, gaps = _read_milestones(directory)
     try:
-        verdict = _verdict(directory)
+        verdict = judgement.verdict if judgement else verdict_of(directory)
     except (OSError, ValueError) as error:
         return _result_without_verdict(
             trial,
@@ -53,7 +61,8 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         )
     # Find which of the ``never`` predicates the run violated, and which it could not confirm.
     ran_to_completion = end_reason in ("plan", "end")
-    violated, unchecked = examine(directory, verdict, never, complete=ran_to_completion)
+    scenario = judgement.scenario if judgement else None
+    violated, unchecked = examine(directory, verdict, never, complete=ran_to_completion, scenario=scenario)
     result = Result(
         trial,
         run=folder.name,
@@ -236,7 +245,7 @@ def _is_unhealthy(verdict: Verdict) -> bool:
     return verdict.verdict == "inconclusive" and any(e.verdict != "held" for e in steady_state_checks)
 
 
-def _verdict(directory: RunDirectory) -> Verdict:
+def verdict_of(directory: RunDirectory) -> Verdict:
     """Read a run's verdict. If it is missing or damaged, judge the journal again.
 
     That second verdict is used only if it is a violation. Otherwise, the original OSError or ValueError is

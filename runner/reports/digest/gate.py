@@ -12,7 +12,7 @@ from runner.records.gate_gaps import Gap, lines_to_add
 from runner.records.log_templates import log_template
 from runner.records.verdict import Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
-from runner.reports.digest import candidate, comparisons, omissions
+from runner.reports.digest import candidate, comparisons, omissions, waiver_changes
 from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
 from runner.reports.digest.run import run_digest
@@ -61,7 +61,8 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
         *omissions.incident_items(incidents),
         *_omitted(gate),
         *_lines(gate),
-        *comparisons.waiver_items(gate),
+        *waiver_changes.change_items(gate),
+        *waiver_changes.advice_items(gate, [*comparisons.waiver_items(gate)]),
     ]
     return Digest(gate["answer"], gate["gate"], about, items, subject=comparisons.subject(gate))
 

@@ -1,0 +1,152 @@
+"""Finds the narrowest waivers for a failure that the previous version shares.
+
+Each proposal is tried on the journals of both versions, so a printed waiver is known to cover the failure.
+It names a group, and never a node: a repeat draws other targets.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from math import inf
+from pathlib import Path
+from typing import Any
+
+from faults.agent.protocol.excerpt import CUT, END
+from runner.campaigns.gate.candidate.regressions import compare, first_failures
+from runner.campaigns.model import Gate, Result
+from runner.campaigns.trials import rejudging
+from runner.campaigns.trials.history import History
+from runner.campaigns.trials.never_rule import stored_scenario
+from runner.campaigns.trials.trial_records import TRIALS
+from runner.input_files import read_bytes
+from runner.records.checks import STANDARD
+from runner.records.run_directory import RunDirectory
+from runner.records.verdict import Verdict
+from runner.redaction.placeholders import PLACEHOLDER
+from runner.scenario.model import Scenario
+
+REASON = "the previous version fails in the same way"
+MAX_WAIVERS = 8
+MIN_LINE, MAX_LINE = 12, 80
+_VARYING = re.compile(rf"\S*[\d$…{CUT}{END}]\S*|\[[^\]]*\]")
+Entry = dict[str, Any]
+"""A waiver as a network file has it."""
+
+
+@dataclass(frozen=True)
+class _Failure:
+    """A standard check that failed after a step."""
+
+    check: str
+    step: str
+    fact: str = ""
+    nodes: tuple[str, ...] = field(default=(), compare=False)
+    line: str = field(default="", compare=False)
+    possible_steps: tuple[str, ...] = field(default=(), compare=False)
+    """The steps that may have caused it, if that is not known to be ``step``."""
+
+
+@dataclass(frozen=True)
+class _Run:
+    folder: Path
+    scenario: bytes
+
+    def failures(self, waivers: Sequence[Entry]) -> list[_Failure]:
+        return list(_failures(rejudging.preview(self.folder, self.scenario, waivers)))
+
+
+def shared_waivers(gate: Gate, history: History) -> list[Entry]:
+    """Return the waivers for the failures that their repeats on the previous version have shown too."""
+    repeats = {repeat.trial.series: repeat for repeat in history.on_previous}
+    waivers: list[Entry] = []
+    for name, failure in first_failures(gate, [*history.results, *history.interrupted]).items():
+        if history.folder and compare(failure, repeats.get(name)) == "same":
+            with suppress(*rejudging.UNREADABLE):
+                waivers += _further_waivers(_run(history, failure), _run(history, repeats[name]), waivers)
+    return waivers
+
+
+def _run(history: History, result: Result) -> _Run:
+    assert history.folder is not None
+    folder = history.folder / TRIALS / result.run
+    amended = next(entry.scenario for entry in history.entries.values() if entry.result.run == result.run)
+    return _Run(folder, amended or read_bytes(RunDirectory(folder).scenario))
+
+
+def _further_waivers(trial: _Run, repeat: _Run, earlier: Sequence[Entry]) -> list[Entry]:
+    """Waive one failure at a time, because a verdict may name the next only once that one is gone."""
+    waivers, scenario = list(earlier), stored_scenario(trial.scenario)
+    on_previous = repeat.failures([])
+    while len(waivers) < len(earlier) + MAX_WAIVERS and (failures := trial.failures(waivers)):
+        if not (shared := _shared(failures, on_previous) or _shared(failures, repeat.failures(waivers))):
+            break
+        proposals = (one for one in _proposals(shared, scenario) if one not in waivers)
+        if not (
+            waiver := next((one for one in proposals if shared not in trial.failures([*waivers, one])), None)
+        ):
+            break
+        waivers.append(waiver)
+    return waivers[len(earlier) :]
+
+
+def _shared(failures: Sequence[_Failure], on_previous: Sequence[_Failure]) -> _Failure | None:
+    checks = {(one.check, one.fact) for one in on_previous}
+    return next((one for one in failures if (one.check, one.fact) in checks), None)
+
+
+def _failures(verdict: Verdict) -> Iterator[_Failure]:
+    faults = sorted(
+        (one.started_s, inf if one.ended_s is None else one.ended_s, fault.name.partition(".")[0])
+        for fault in verdict.faults
+        for one in fault.intervals
+        if one.started_s is not None
+    )
+
+    def step_at(t: float | None) -> str:
+        return next((step for start, _, step in reversed(faults) if t is None or start <= t), "")
+
+    for result in (one for one in verdict.expectations if one.standard and one.verdict == "violated"):
+        step = step_at(result.failed_s) if result.of in ("", "faults") else result.of.partition(".")[0]
+        for cause in (one for one in result.causes if one.condition in STANDARD):
+            steps = [*(name.partition(".")[0] for name in result.shared_with), step]
+            if cause.condition in ("nothing_lost", "nothing_twice"):  # these show only in the final read-back
+                writes = (one.acknowledged_s for load in verdict.workload.values() for one in load.anomalies)
+                first_s = min(writes, default=inf)
+                step, steps = "", [name for _, end, name in faults if end >= first_s] or [step_at(None)]
+            possible = tuple(dict.fromkeys(filter(None, steps)))
+            yield _Failure(cause.condition, step, cause.fact, cause.nodes, cause.output, possible)
+    for stop in (one for one in verdict.stops if one.overdue):
+        yield _Failure("graceful_stop", step_at(stop.at_s), nodes=(stop.node,))
+
+
+def _proposals(failure: _Failure, scenario: Scenario) -> Iterator[Entry]:
+    """Yield the waivers that may cover a failure, the narrowest first."""
+    scopes = STANDARD[failure.check].waivable_by
+    groups = [group.name for group in scenario.network.groups if set(group.members) & set(failure.nodes)]
+    nodes = {"nodes": groups} if "nodes" in scopes and 0 < len(groups) < len(scenario.network.groups) else {}
+    fact = {"fact": failure.fact} if "fact" in scopes and failure.fact else {}
+
+    def waiver(check: str = failure.check, **scope: Any) -> Entry:
+        return {"check": check, **scope, "reason": REASON}
+
+    if failure.check == "no_crash" and (text := _constant_part(failure.line, scenario)):
+        yield waiver(line=text)
+    all_steps = [step.name for step in scenario.timeline]
+    for steps in ([failure.step], failure.possible_steps, all_steps):
+        if steps and set(steps) <= set(all_steps):
+            yield waiver(**fact, steps=list(steps), **nodes)
+    if failure.check == "no_crash":  # in the final stop, which belongs to no step
+        yield waiver("graceful_stop", **nodes)
+    yield waiver(**fact, **nodes)
+
+
+def _constant_part(line: str, scenario: Scenario) -> str:
+    """Return the longest part of a log line that has no number, node name or secret."""
+    for node in (node for group in scenario.network.groups for node in group.members):
+        line = line.replace(node, "0")
+    parts = (part.strip() for part in _VARYING.split(PLACEHOLDER.sub("0", line)))
+    longest = max((part for part in parts if part.isprintable()), key=len, default="")
+    return longest[:MAX_LINE].strip() if len(longest) >= MIN_LINE else ""
