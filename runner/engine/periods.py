@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from itertools import takewhile
+from itertools import dropwhile, islice
 from math import inf
 from typing import Any, Protocol
 
@@ -60,8 +60,8 @@ class Periods:
 
     def postpones(self, step: str) -> bool:
         """Return whether a step above this one has yet to finish its period."""
-        above = takewhile(lambda one: one.name != step, self._steps)
-        return bool(self._waiting) and any(one is self._waiting[0] for one in above)
+        below = dropwhile(lambda one: one is not self._waiting[0], self._steps) if self._waiting else ()
+        return any(one.name == step for one in islice(below, 1, None))
 
     def follow(self, record: Mapping[str, Any]) -> None:
         """Process one journaled event."""

@@ -58,7 +58,14 @@ def scenario_with_steps(plan: Plan, steps: Sequence[Mapping[str, Any]], since_s:
     delayed_steps = [
         {**step, "at": _delay(step["at"], since_s, units)} if "at" in step else step for step in steps
     ]
-    timeline = [*(plan.scenario.resolved.get("timeline") or ()), *delayed_steps]
+    if any("measure" in step for step in steps):
+        raise InvalidStep("an injected step takes no 'measure': remove it, or write the step in a scenario")
+    # The engine knows the periods from the start. Here they would only forbid a step with a fixed time.
+    earlier = [
+        {key: value for key, value in step.items() if key != "measure"}
+        for step in plan.scenario.resolved.get("timeline") or ()
+    ]
+    timeline = [*earlier, *delayed_steps]
     extended = load_document({**plan.scenario.resolved, "timeline": timeline}, "the step")
     return bind(extended, plan.scenario.derived)
 

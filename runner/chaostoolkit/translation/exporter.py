@@ -255,6 +255,9 @@ class _Export:
         if any(step.follows_recovery for step in self.scenario.timeline):  # it waits for the steps above it
             ordered.sort(key=lambda entry: list(raw).index(entry[1].name))
         for start_s, step in ordered:
+            if step.measure:
+                self.omit(f"'measure' of '{step.name}'", "an experiment has no undisturbed periods")
+                raw[step.name] = {key: value for key, value in raw[step.name].items() if key != "measure"}
             schedule_fields = self._schedule_fields(step)
             if schedule_fields is not None:  # Seatrial can schedule the step
                 if raw[step.name].keys().isdisjoint({"at", "when"}):  # such an action would start at once

@@ -4,6 +4,7 @@ from types import SimpleNamespace
 import pytest
 
 from runner.judge.judge import judge
+from runner.plan.validate.host_requirements import step_requirements
 from runner.scenario import load
 from runner.verification.optional_faults import required_proofs
 from tests.builders.formats import OWN_CHECKS
@@ -86,3 +87,27 @@ def test_only_a_stall_that_triggered_shows_an_available_quorum(syncs):
     claims = [one.verdict for one in result.expectations if one.name == "quorum available"]
     claims += [one.cause for one in result.not_checked if one.check == "available"]
     assert claims == ["held" if syncs else "unexamined"]
+
+
+@pytest.mark.parametrize(
+    ("optional", "destroyed", "outcome", "listed"),
+    [(True, (3, 0, 0), "held", 0), (True, (0, 0, 0), "held", 1), (False, (3, 0, 0), "inconclusive", 0)],
+)
+def test_optional_resets_are_listed_once_if_none_met_a_connection(optional, destroyed, outcome, listed):
+    journal = Journal(World(names(3), lambda t, node: chain(t)), until=50)
+    journal.split(10.0, 14.0, [["n1"], ["n2", "n3"]])
+    for number, count in enumerate(destroyed, 1):
+        t, name = 20 + 5 * number, f"drop.{number}"
+        journal.step("drop", "reset", t, t, targets=names(3), claims=("reset",), trial=name).model(t, {})
+        journal.add("reset", t, pairs=[], destroyed=count, left=0)
+        journal.add(
+            "reset_check", t + 0.4, trial=name, before=count, left=[], to=t + 0.4, **{"from": t - 0.2}
+        )
+    step = {"at": "1s", "reset": {"between": ["nodes", "nodes"], "optional": optional}, "name": "drop"}
+    network = {"driver": "local", "nodes": {"count": 3, "run": ["node"]}}
+    checked = load(
+        {"network": network, "timeline": [step], "expect": [{"always": "up"}], **OWN_CHECKS}
+    ).scenario
+    result = judge(checked, journal.events())
+    assert (result.verdict, sum(one.check == "reset" for one in result.not_checked)) == (outcome, listed)
+    assert ("reset" in step_requirements(checked)) != optional

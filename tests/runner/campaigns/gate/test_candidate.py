@@ -91,19 +91,24 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
         for group in groups
         for number in range(group["count"] if "versions" in group else 0)
     }
-    assert set(loaded.gate.left_out) == {"replace-containers", "membership"}
+    is_split = any(group["count"] > 1 for group in groups if "versions" in group)
+    assert set(loaded.gate.left_out) == {
+        "replace-containers",
+        "membership",
+        *["compare-halves"] * (not is_split),
+    }
     for series in loaded.gate.series:
         scenario, running, met = loaded.scenarios[series.name], {}, {}
         for one in occurrences(scenario, seed):
             if one.fault.kind == "upgrade":
-                assert not met
+                assert not met or series.compares
                 running |= dict.fromkeys(one.chosen.targets, one.fault.to)
             else:
                 met.setdefault(one.fault.kind, set()).update(running.keys() & one.chosen.targets)
         assert running.items() <= wanted.items()
         is_mixed = series.role == "mixed"
         assert 0 < len(running) < len(nodes_of(scenario.network)) if is_mixed else running == wanted
-        assert all(met.values()), series.name
+        assert all(met.values()) or series.compares, series.name
         if series.name == "resync":
             wiped = [step.fault.of[0] for step in scenario.timeline if getattr(step.fault, "wipe", False)]
             assert sorted(node[:-1] for node in wiped) == sorted({node[:-1] for node in wanted})
@@ -126,7 +131,7 @@ def test_every_scenario_that_an_unusual_network_keeps_can_be_planned(tmp_path, n
     loaded = read(tmp_path, nodes=nodes)
     assert {"crash-all", "relapse", "upgrade"} <= set(scenario_names(loaded.scenarios))
     for scenario in loaded.scenarios.values():
-        assert len(occurrences(scenario, 1)) == len(scenario.timeline)
+        assert len({one.step for one in occurrences(scenario, 1)}) == len(scenario.timeline)
 
 
 def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):

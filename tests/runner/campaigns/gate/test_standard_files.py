@@ -21,6 +21,8 @@ from tests.runner.campaigns.gate.planned_faults import COMPLETE, NODES, OLD, fau
 pytestmark = pytest.mark.long
 
 STEPS = {
+    "compare-periods": "restart-previous cut-previous upgrade cut-candidate",
+    "compare-halves": "upgrade restart-previous reconnects",
     "pause-leader": "pause pause-others pause-candidate",
     "pause-any-node": "",
     "relapse": "crash split crash-candidate",
@@ -81,6 +83,8 @@ def test_each_file_injects_by_itself_what_it_does_in_the_gate(tmp_path):
                 standard_gate().with_name(f"{name}.yaml"), network=tmp_path / "network.yaml"
             ).scenario
             alone |= faults(scenario)
+            if "restart-previous" in alone:  # the gate makes it replace what the upgrade replaces
+                alone["restart-previous"] = alone["restart-previous"].replace(" ", " replace=False ", 1)
             assert (scenario.workload, scenario.network.setup) == (in_gate.workload, in_gate.network.setup)
             assert [one.that for one in scenario.explicit] == [one.that for one in in_gate.explicit]
         assert faults(in_gate) == {"upgrade": faults(in_gate)["upgrade"]} | alone
