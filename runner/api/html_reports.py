@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -34,7 +35,27 @@ def write_gate(folder: Path, gate: Mapping[str, Any], file: Path | None = None) 
     from runner.reports.html.campaign import render_gate_report
 
     _write_trials(folder)
-    write(file or folder / FILE, render_gate_report(gate, folder))
+    write(file or folder / FILE, render_gate_report(gate, folder, _version_charts(folder, gate)))
+
+
+def _version_charts(folder: Path, gate: Mapping[str, Any]) -> dict[str, Any]:
+    """Chart the trials that compared both versions. A trial whose files are gone or damaged has no charts."""
+    from runner.campaigns.gate.folder import TRIALS
+    from runner.judge.judge import index_of
+    from runner.records.journal import JournalError, Reader
+    from runner.reports.html.version_charts import version_charts
+
+    charts = {}
+    comparing = {series["name"] for series in gate["series"] if series.get("compares")}
+    for name in (trial["run"] for trial in gate["trials"] if trial["series"] in comparing and trial["run"]):
+        run = folder / TRIALS / name
+        if comparison := (read_verdict(run) or {}).get("comparison"):
+            with suppress(InputError, JournalError):
+                journal = Reader(run / "journal.jsonl")
+                charts[name] = version_charts(
+                    loading.stored_scenario(run), index_of(journal)[0], journal, comparison
+                )
+    return charts
 
 
 def write_summary(folder: Path, summary: Mapping[str, Any], file: Path | None = None) -> None:

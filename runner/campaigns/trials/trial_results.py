@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, get_args
 
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
+from runner.campaigns.trials import previous_failures
 from runner.campaigns.trials.never_rule import examine, stored_scenario
 from runner.campaigns.trials.rejudging import Judgement
 from runner.campaigns.trials.symptoms import damage_in, failures_in, is_idle
@@ -95,6 +96,9 @@ def read_result(
         gaps=gaps,
         comparison=verdict.comparison,
     )
+    if previous_failures.precedes_upgrade(result, verdict):
+        with suppress(OSError, ValueError):
+            result = previous_failures.without_blame(result, stored_scenario(read_bytes(directory.scenario)))
     if verdict.verdict != "inconclusive":
         return result
     # An inconclusive trial may hide a crash or a violation, so inspect its journal.

@@ -6,11 +6,13 @@ import base64
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 from urllib.parse import quote
 
+from runner.records.comparison import Status
 from runner.reports import gate as gates
 from runner.reports import plot, quantity_table, trials_table
+from runner.reports.digest import comparisons
 from runner.reports.digest.gate import gate_digest
 from runner.reports.formatting import count, format_duration
 from runner.reports.html import FILE
@@ -24,8 +26,13 @@ _TONES = {"launch": "held", "do not launch": "violated", "cannot tell": "inconcl
 Times = dict[tuple[float, str], list[str]]
 
 
-def render_gate_report(gate: Mapping[str, Any], folder: Path | None = None) -> str:
-    """Render a gate's report from the content of ``gate.json``, and the trials in its ``folder``."""
+def render_gate_report(
+    gate: Mapping[str, Any], folder: Path | None = None, charts: Mapping[str, Any] | None = None
+) -> str:
+    """Render a gate's report from the content of ``gate.json``, and the trials in its ``folder``.
+
+    ``charts`` has the ``version_charts`` of the trials that compare, by the name of their run folder.
+    """
     times_by_name: dict[str, Times] = {}
     for trial in gate["trials"]:
         # An inconclusive trial is plotted only if it left the network unhealthy (``left_unwell``).
@@ -49,6 +56,9 @@ def render_gate_report(gate: Mapping[str, Any], folder: Path | None = None) -> s
         notes=gates.notes(gate),
         spreads=rows,
         recovery_ticks=ticks,
+        comparison_heading=comparisons.TABLE_HEADING,
+        comparisons=sorted(comparisons.table_rows(gate), key=lambda row: get_args(Status).index(row[1])),
+        version_plots=_version_plots(gate, charts or {}),
         plots=[],
         tables={},
         trials=[
@@ -58,6 +68,21 @@ def render_gate_report(gate: Mapping[str, Any], folder: Path | None = None) -> s
             for trial in (*gate["trials"], *gate.get("interrupted", ()))
         ],
     )
+
+
+def _version_plots(gate: Mapping[str, Any], charts: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the charts of each trial that has some. Those of a repeat are folded."""
+    trials = [trial for trial in gate["trials"] if trial["run"] in charts]
+    first = {trial["series"]: trial for trial in reversed(trials)}
+    return [
+        {
+            "name": _trial_label(trial["series"], str(trial["number"]), trial),
+            "page": quote(f"trials/{trial['run']}/{FILE}"),
+            "plot": charts[trial["run"]],
+            "is_first": first[trial["series"]] is trial,
+        }
+        for trial in trials
+    ]
 
 
 def render_runs_report(

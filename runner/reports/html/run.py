@@ -24,6 +24,7 @@ from runner.reports.html.rendering import pack_data, render_page
 from runner.reports.html.request_histories import LABELS, MAX_HISTORIES, Anomalies
 from runner.reports.html.time_series import record
 from runner.reports.html.timeline import BEFORE_S, Scale, rows
+from runner.reports.html.version_charts import version_charts
 from runner.reports.html.violations import (
     Explainer,
     Violation,
@@ -69,6 +70,7 @@ def render_run_report(
     data["tracks"] += [track.encoded(names) for track in explainer.tracks.values()]
     data["violations"] = [_violation_data(violation) for violation in violations]
     data["logs"] = merged_logs = merge_logs(logs, names, index.start, focus)
+    comparison = verdict.get("comparison")
     return render_page(
         "run.html",
         name=str((verdict.get("scenario") or {}).get("name", "")),
@@ -86,6 +88,7 @@ def render_run_report(
         rows=timeline,
         lanes=workload_lanes(index.loads, index.start, scale),
         lane_size=(COLUMNS, int(HEIGHT)),
+        version_plot=comparison and version_charts(scenario, index, journal, comparison),
         start=scale.start_s,
         end=scale.end_s,
         moment=focus.at_s,
