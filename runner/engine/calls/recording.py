@@ -12,8 +12,8 @@ from runner.records.events.calls import Reply, path_text
 from runner.redaction import redact_log
 
 MAX_EXAMPLES = 40
-MAX_DOCUMENTS = 64
-"""Per call and round. Further distinct answers, which only noise produces, are left out."""
+MAX_ROWS = 40_000
+"""Per call and round. An answer that names its node or the time is a new document with each request."""
 MESSAGE_CHARS, EXAMPLE_CHARS = 120, 70
 
 
@@ -32,6 +32,7 @@ class Recording:
         self._previous = {arguments: one for arguments, one in self._previous.items() if arguments in kept}
         self._replies: dict[tuple[str, str, str, int | None], Reply] = {}
         self._documents: dict[tuple[Row, ...], int] = {}
+        self._row_count = 0
         self._examples: dict[str, tuple[str, str, str]] = {}
         self._last: tuple[Any, tuple[Row, ...]] = None, ()
         self.contents: dict[str, list[str]] = {}
@@ -71,8 +72,10 @@ class Recording:
                 tuple(rows_of(document, self._call.about, self._call.call.ignore, self._salt)),
             )
         rows = self._last[1]
-        if rows not in self._documents and len(self._documents) >= MAX_DOCUMENTS:
-            raise TooManyFields
+        if rows not in self._documents:
+            if self._row_count + len(rows) > MAX_ROWS:
+                raise TooManyFields
+            self._row_count += len(rows)
         if self._call.about not in ("node", "metrics"):
             if not is_candidate:
                 self._previous[arguments] = self._last

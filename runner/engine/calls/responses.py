@@ -13,22 +13,10 @@ from runner.observers.http_json import parse_json
 from runner.observers.json_path import KeyValueLines, find
 from runner.observers.observer import InvalidResponse
 
-_ERROR_KEYS = frozenset(
-    (
-        "error",
-        "errors",
-        "code",
-        "message",
-        "details",
-        "stacktraces",
-        "status",
-        "success",
-        "ok",
-        "jsonrpc",
-        "id",
-    )
-)
+_ENVELOPE_KEYS = frozenset({"status", "success", "ok", "jsonrpc", "id"})
+_ERROR_KEYS = _ENVELOPE_KEYS | {"error", "errors", "code", "message", "details", "stacktraces"}
 _GRPC_STATUS = re.compile(r"([A-Z_]+):")
+_HEX = re.compile(r"0x[0-9a-fA-F]+")
 _METRIC = re.compile(r"^(?:# TYPE +(\S+) +(\w+)|([A-Za-z_:][\w:]*)[{ ])", re.MULTILINE)
 _SERIES_SUFFIX = re.compile(r"_(?:bucket|sum|count|total|created|info|gcount|gsum)\Z")
 
@@ -62,6 +50,8 @@ def read(call: GroupCall, result: Mapping[str, Any]) -> Response:
     error = _error_in(document)
     if isinstance(error, dict) and isinstance(error.get("code"), int | str):
         codes.append(f"code {error['code']}")
+        if _HEX.fullmatch(str(error.get("data"))):  # a contract's revert data, which clients decode
+            codes.append(f"data {error['data']}")
     if codes or error:
         details = (
             [error.get("message"), error.get("data")] if isinstance(error, dict) else [error or why or body]
@@ -102,9 +92,7 @@ def _parsed(call: GroupCall, body: str) -> Any:
 def _error_in(document: Any) -> Any:
     """Return the error that a response consists of. An ``error`` beside data is just a field."""
     query = find(document, "result.response")
-    if (
-        isinstance(query, dict) and query.get("code") and "log" in query
-    ):  # an ABCI query fails with status 200
+    if isinstance(query, dict) and query.get("code") and "log" in query:  # ABCI fails with status 200
         return {"code": query["code"], "message": query["log"]}
     if not isinstance(document, dict) or any(document[key] for key in document.keys() - _ERROR_KEYS):
         return None

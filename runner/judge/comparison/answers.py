@@ -9,6 +9,7 @@ counterpart there, so only their outcome and shape are compared.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from runner.judge.comparison.answer_shapes import shape_changes
 from runner.judge.comparison.answer_values import Noise, value_changes
@@ -137,8 +138,11 @@ class _Comparison:
                 call.first_round[candidate[0].arguments] == candidate[0].round or not candidate[0].arguments
             )
             is_simultaneous = previous[0].round == candidate[0].round
-            if (is_simultaneous or has_control) and (not self._expires or (is_new and is_simultaneous)):
-                yield from self._outcomes(previous, candidate, same_data=True)
+            # Nodes of the same age prune alike, but one trial may meet the moment between two of them.
+            may_be_pruned = self._expires and not is_new
+            if is_simultaneous or (has_control and not self._expires):
+                for change in self._outcomes(previous, candidate, same_data=True):
+                    yield replace(change, is_certain=False) if may_be_pruned else change
             old, new = ([reply for reply in own if reply.document] for own in (previous, candidate))
             if (is_simultaneous or has_value_control) and times_of(old) >= 2 and new:
                 yield from value_changes(call, noise, old, new)

@@ -78,6 +78,7 @@ calls:
   /beacon/blocks/attestations: {http: /eth/v2/beacon/blocks/$arg.root/attestations}
   /beacon/blinded_blocks: {http: /eth/v1/beacon/blinded_blocks/$arg.root}
   /beacon/blob_sidecars: {http: '/eth/v1/beacon/blob_sidecars/$arg.root?indices=0', about: state}
+  /beacon/blobs: {http: /eth/v1/beacon/blobs/$arg.root, about: state}
   /beacon/states/root: {http: /eth/v1/beacon/states/$arg.slot/root, about: state}
   /beacon/states/fork: {http: /eth/v1/beacon/states/$arg.slot/fork, about: state}
   /beacon/states/finality_checkpoints: {http: /eth/v1/beacon/states/$arg.slot/finality_checkpoints, about: state}

@@ -55,7 +55,7 @@ calls:
   /block_by_hash: {http: '/block_by_hash?hash=0x$arg.hash'}
   /header: {http: '/header?height=$height'}
   /header_by_hash: {http: '/header_by_hash?hash=0x$arg.hash'}
-  /block_results: {http: '/block_results?height=$height', about: state}
+  /block_results: {http: '/block_results?height=$height'}
   # For the newest block, each node returns the signatures that it happened to collect.
   /commit: {http: '/commit?height=$arg.parent'}
   /validators: {http: '/validators?height=$height'}

@@ -72,8 +72,8 @@ calls:
         data: '0x600d60070a6000526020600020602052602060406040600060025afa506001600055600160206000a160606000f3'
       - latest
     about: final
-  eth_call (revert): {rpc: eth_call, params: [{data: '0x602a60005260206000fd'}, latest], about: final}
-  eth_call (out of gas): {rpc: eth_call, params: [{gas: '0x10000', data: '0x5b600056'}, latest], about: final}
+  eth_call (revert): {rpc: eth_call, params: [{data: '0x602a60005260206000fd'}, latest], about: missing}
+  eth_call (out of gas): {rpc: eth_call, params: [{gas: '0x10000', data: '0x5b600056'}, latest], about: missing}
   eth_estimateGas: {rpc: eth_estimateGas, params: [{gas: '0x40000', data: '0x6001600055600160206000a1'}], about: final}
   eth_estimateGas (transfer):
     {rpc: eth_estimateGas, params: [{to: '0x5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e'}], about: final}
