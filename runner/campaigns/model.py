@@ -284,6 +284,8 @@ class Result:
     failures: frozenset[tuple[str, str, str]] = field(default=frozenset(), compare=False, kw_only=True)
     """Each failed check, with the fault that it followed, and the node's message without its numbers."""
     comparison: TrialComparison | None = field(default=None, compare=False, kw_only=True)
+    has_previous_failed: bool = field(default=False, compare=False, kw_only=True)
+    """Whether the trial is inconclusive because the previous version failed before the candidate ran."""
 
     @property
     def failed_checks(self) -> frozenset[str]:

@@ -42,12 +42,13 @@ _Scenarios = Callable[[str], list[Scenario]]
 def sources_of(gate: Gate) -> Sources:
     """Return a gate's scenario files, network files and reset programs, and the image that runs it."""
     file_pairs = {(series.file, series.network) for series in gate.series}
-    files = {scenario_file for scenario_file, _ in file_pairs}
-    networks = {network_file or network_file_of(scenario_file) for scenario_file, network_file in file_pairs}
+    # A scenario that names no network file has the network in it.
+    networks = {network or network_file_of(file) or file for file, network in file_pairs}
+    files = {file for file, _ in file_pairs} - networks
     # Any argument of the reset command may name a program, relative to the gate file.
     reset_arguments = gate.reset.run if gate.reset else ()
     reset_paths = (os.path.join(gate.folder, argument) for argument in reset_arguments)
-    return Sources([*files, *filter(is_program, reset_paths)], gate.image, networks=networks - {""})
+    return Sources([*files, *filter(is_program, reset_paths)], gate.image, networks=networks)
 
 
 def changes(gate: Gate, campaign: Path) -> list[str]:

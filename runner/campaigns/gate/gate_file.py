@@ -158,7 +158,7 @@ def _report_adapt(data: Mapping[str, Any], report: Report) -> bool:
 def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
     is_standard = gate.name == scope.STANDARD
     if reader.base is None:
-        return gate
+        return replace(gate, caveats=tuple(scope.without_candidate(reader.scenarios.values())))
     missing = scope.missing_from_copy(reader.names) if is_standard else {}
     return replace(
         gate,

@@ -224,24 +224,25 @@ def _judged_again(folder: Path, entry: Entry, amended: bytes, never: Sequence[st
         one.kind for one in damage_in(original)
     }:
         return replace(entry, result=replace(earlier, damage=earlier.damage or damage_in(verdict)))
+    result = read_result(attempt.trial, folder, never=never, judgement=judgement)
     if ending:
         waived = {one.check for one in verdict.waivers}
         ending = replace(
             ending,
-            outcome=verdict.verdict,
+            outcome=result.outcome,
             exit_code=verdict.exit_code
             if ending.exit_code in (HELD, VIOLATED, INCONCLUSIVE)
             else ending.exit_code,
             broken=tuple(name for name in ending.broken if name not in waived),
             damage=(),
         )
-    result = read_result(attempt.trial, folder, never=never, judgement=judgement)
     entry = replace(
         _entry(attempt, ending, replace(result, identity=earlier.identity)), as_run=earlier.outcome
     )
-    if entry.result.outcome == "violated" or entry.result.exit_code == NOT_HEALED or entry.is_interrupted:
+    has_failed = "violated" in (verdict.verdict, entry.result.outcome)
+    if has_failed or entry.result.exit_code == NOT_HEALED or entry.is_interrupted:
         return entry
-    if result.ended == "violated":
+    if result.ended == "violated" or (original.verdict == "violated" and result.ended != "plan"):
         return _missing(entry, "it ended early, at a failure that is now waived")
     if result.gaps or result.obstacle:  # the engine found these, and the judge only repeats them
         return _missing(entry, "it ended before its first fault")

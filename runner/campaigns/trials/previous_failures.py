@@ -5,7 +5,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from runner.campaigns.model import Result
-from runner.records.exit_codes import INCONCLUSIVE, VIOLATED
 from runner.records.verdict import Verdict
 from runner.scenario.model import Scenario
 
@@ -20,25 +19,27 @@ def precedes_upgrade(result: Result, verdict: Verdict) -> bool:
     return has_failed and result.began and result.trial.role == "candidate" and not has_upgraded
 
 
-def without_blame(result: Result, scenario: Scenario) -> Result:
-    """Return such a trial as inconclusive, if its scenario measures the previous version before upgrading."""
+def steps_on_previous(scenario: Scenario) -> list[str]:
+    """Return the steps before the upgrade, if they measure the previous version."""
     kinds = [step.kind for step in scenario.timeline]
     earlier = scenario.timeline[: kinds.index("upgrade")] if "upgrade" in kinds else ()
-    if not any(step.measure for step in earlier):
-        return result
+    return [step.name for step in earlier] if any(step.measure for step in earlier) else []
+
+
+def without_blame(result: Result) -> Result:
+    """Return a trial that failed in those steps as inconclusive: it is no evidence about the candidate."""
     failure = result.reasons[0] if result.outcome == "violated" else result.damage[0].text
     reason = (
-        f"the previous version failed before the upgrade, so the candidate never ran: {failure}; if the "
-        f"candidate fixes that, waive the check for the steps [{', '.join(step.name for step in earlier)}] "
-        f"in the network file, or add: skip: {{{result.trial.series}: WHY}}"
+        f"the previous version failed before the upgrade, so the candidate never ran: {failure}; "
+        f"waive that, or start a new gate with: skip: {{{result.trial.series}: WHY}}"
     )
     return replace(
         result,
         outcome="inconclusive",
-        exit_code=INCONCLUSIVE if result.exit_code == VIOLATED else result.exit_code,
         reasons=(reason,),
         broken=(),
         incidents=(),
         damage=(),
         failures=frozenset(),
+        has_previous_failed=True,
     )

@@ -101,7 +101,7 @@ def judge_again(folder: Path, amended: bytes, original: Verdict | None) -> Judge
         return Judgement(after, verdict)
     if original.blind_spot_analysis == "complete" and not is_assumed:
         verdict = with_blind_spots(verdict, after, Reader(run.journal), requested=True)
-    has_removal = not set(map(_scope, waivers_of(before))) <= set(map(_scope, waivers_of(after)))
+    has_removal = bool(_scopes(before) - _scopes(after))
     return Judgement(
         after, verdict, _lacks(original, verdict, is_assumed=is_assumed, has_removal=has_removal)
     )
@@ -122,8 +122,8 @@ def _runnable(text: bytes) -> Scenario:
     return scenario
 
 
-def _scope(waiver: AppliedWaiver) -> AppliedWaiver:
-    return replace(waiver, reason="")
+def _scopes(scenario: Scenario) -> set[AppliedWaiver]:
+    return {replace(waiver, reason="") for waiver in waivers_of(scenario)}
 
 
 def _failures(verdict: Verdict) -> set[str]:
@@ -137,6 +137,9 @@ def _lacks(original: Verdict, verdict: Verdict, *, is_assumed: bool, has_removal
         return ""
     if is_assumed:
         return _UNRECORDED
+    if has_removal and verdict.verdict == "held":
+        # No step waited for a waived check, and the agents did not report the lines that were waived.
+        return "it ran with a waiver that is now removed"
     if verdict.verdict == "inconclusive":
         # A trial that is inconclusive for the same reasons as before still uses the gate's allowance.
         is_same = original.verdict == "inconclusive" and _open_results(original) <= _open_results(verdict)
@@ -146,18 +149,12 @@ def _lacks(original: Verdict, verdict: Verdict, *, is_assumed: bool, has_removal
     )
     # A network that is kept for its failure is not stopped.
     is_unstopped = original.verdict != "held" and any(cause == "never_stopped" for _, cause, _ in unchecked)
-    # No step waited for a check that was waived, so a later fault may have hidden or repaired its failure.
-    is_hurried = has_removal and _shared_recoveries(verdict) - _shared_recoveries(original)
     is_switched_off = set(verdict.switched_off) - set(original.switched_off)
-    return _UNRECORDED if unchecked - earlier or is_unstopped or is_hurried or is_switched_off else ""
+    return _UNRECORDED if unchecked - earlier or is_unstopped or is_switched_off else ""
 
 
 def _open_results(verdict: Verdict) -> set[str]:
     return {*verdict.gaps, *(one.name for one in verdict.expectations if one.verdict != "held")}
-
-
-def _shared_recoveries(verdict: Verdict) -> set[str]:
-    return {fault for one in verdict.expectations for fault in one.shared_with}
 
 
 def _judged(run: RunDirectory, amended: bytes) -> tuple[Verdict, bool]:
@@ -212,10 +209,9 @@ def _without_lines(events: Iterable[Event], lines: set[str]) -> Iterator[Event]:
 
 def _spared_final_stops(verdict: Verdict, before: Scenario, after: Scenario) -> set[str]:
     """Return the nodes that stopped badly, and whose final stop a new waiver cancels."""
-    new = set(map(_scope, waivers_of(after))) - set(map(_scope, waivers_of(before)))
     names = [
         name
-        for one in new
+        for one in _scopes(after) - _scopes(before)
         if one.check == "graceful_stop" and not one.steps
         for name in one.nodes or ["nodes"]
     ]

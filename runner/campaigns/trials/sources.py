@@ -61,7 +61,7 @@ class Sources:
         return self._read_waivers() != self.waivers
 
     def _read_waivers(self) -> tuple[DeclaredWaiver, ...]:
-        documents = {path: _read_network(path).data or {} for path in self._networks}
+        documents = {path: _network_in(_read_network(path).data or {}) for path in self._networks}
         return tuple(
             DeclaredWaiver(path, key, waiver)
             for path, data in documents.items()
@@ -89,6 +89,11 @@ def _read_network(path: str) -> yaml_parser.Document:
     return document
 
 
+def _network_in(data: dict[str, Any]) -> dict[str, Any]:
+    """Return the network of a network file, or of a scenario that has its own."""
+    return data["network"] if isinstance(data.get("network"), dict) else data
+
+
 def _network_hash(path: str) -> str:
     """Hash what a network file says, apart from its waivers."""
     document = _read_network(path)
@@ -103,7 +108,7 @@ def _network_hash(path: str) -> str:
         # A command gets 1.10 and 1.1 as they are written.
         return value if isinstance(value, str) else (document.scalar_texts.get(loc), value)
 
-    sections = [
-        (key, as_written(document.data[key], (key,))) for key in sorted(document.data) if key not in KEYS
-    ]
+    for key in KEYS:
+        _network_in(document.data).pop(key, None)
+    sections = [(key, as_written(document.data[key], (key,))) for key in sorted(document.data)]
     return hashlib.sha256(ascii(sections).encode()).hexdigest()

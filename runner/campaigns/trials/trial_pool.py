@@ -222,7 +222,7 @@ class TrialPool:
             # must have left nodes missing.
             is_rejected_after_reset = code == BAD_INPUT and attempt.after_reset
             nodes_missing = is_rejected_after_reset and not edited and self._has_run(attempt.trial.series)
-            outcome = "violated" if ended.is_violated else result.outcome
+            outcome = "violated" if ended.is_violated and not result.has_previous_failed else result.outcome
             starved_among = 0
             if auto := self.processes.auto:
                 exited = replace(result, outcome=outcome, exit_code=code)

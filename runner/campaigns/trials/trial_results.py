@@ -98,7 +98,8 @@ def read_result(
     )
     if previous_failures.precedes_upgrade(result, verdict):
         with suppress(OSError, ValueError):
-            result = previous_failures.without_blame(result, stored_scenario(read_bytes(directory.scenario)))
+            if previous_failures.steps_on_previous(stored_scenario(read_bytes(directory.scenario))):
+                result = previous_failures.without_blame(result)
     if verdict.verdict != "inconclusive":
         return result
     # An inconclusive trial may hide a crash or a violation, so inspect its journal.

@@ -44,10 +44,10 @@ def change_items(gate: Record) -> Iterator[Item]:
 
 
 def advice_items(gate: Record, to_accept: list[Item]) -> list[Item]:
-    """Add to the items ``to_accept`` differences the lines that waive a failure of both versions."""
+    """Add to the items ``to_accept`` differences the lines that waive a failure of the previous version."""
     if not (advice := gate.get("to_waive")):
         return to_accept
-    text = f"to accept the failure that the previous version shares, {advice['text']}, with your reasons:"
+    text = f"to accept the previous version's failure, {advice['text']}, with your reasons:"
     own = Item(Mark.NOTE, text, code=advice["lines"])
     # Both may go at the end of the file. Those that continue its last key must then come first.
     items = [own, *to_accept] if advice["extends_last_key"] else [*to_accept, own]

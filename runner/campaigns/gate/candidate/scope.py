@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
 
 import yaml
 
 from faults.fields import as_list
 from runner.campaigns.gate.tally import short_list
+from runner.records.difference_waivers import ACCEPT
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.overrides import read_file
 from runner.scenario.files import bundled_examples
@@ -56,6 +57,15 @@ def unknown_skips(base: Scenario, names: Collection[str]) -> Iterator[Problem]:
         yield Problem(
             file, at.line, at.column, f"the gate has no scenario '{name}'{nearest_or_all(name, known)}"
         )
+
+
+def without_candidate(scenarios: Iterable[Scenario]) -> Iterator[str]:
+    """Say that a gate without ``candidate`` compares nothing, if its networks suggest otherwise."""
+    if any(
+        one.resolved["network"].get(ACCEPT) or any(group.versions for group in one.network.groups)
+        for one in scenarios
+    ):
+        yield "nothing was compared with a previous version: the gate file lacks 'candidate: true'"
 
 
 def caveats(base: Scenario) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""Finds the narrowest waivers for a failure that the previous version shares.
+"""Finds the narrowest waivers for a failure of the previous version, which the candidate may share.
 
 Each proposal is tried on the journals of both versions, so a printed waiver is known to cover the failure.
 It names a group, and never a node: a repeat draws other targets.
@@ -20,6 +20,7 @@ from runner.campaigns.model import Gate, Result
 from runner.campaigns.trials import rejudging
 from runner.campaigns.trials.history import History
 from runner.campaigns.trials.never_rule import stored_scenario
+from runner.campaigns.trials.previous_failures import steps_on_previous
 from runner.campaigns.trials.trial_records import TRIALS
 from runner.input_files import read_bytes
 from runner.records.checks import STANDARD
@@ -29,6 +30,7 @@ from runner.redaction.placeholders import PLACEHOLDER
 from runner.scenario.model import Scenario
 
 REASON = "the previous version fails in the same way"
+OWN_REASON = "the previous version fails before the upgrade"
 MAX_WAIVERS = 8
 MIN_LINE, MAX_LINE = 12, 80
 _VARYING = re.compile(rf"\S*[\d$…{CUT}{END}]\S*|\[[^\]]*\]")
@@ -59,13 +61,23 @@ class _Run:
 
 
 def shared_waivers(gate: Gate, history: History) -> list[Entry]:
-    """Return the waivers for the failures that their repeats on the previous version have shown too."""
+    """Return the waivers for the failures that the previous version has shown too, or alone."""
+    if history.folder is None:
+        return []
     repeats = {repeat.trial.series: repeat for repeat in history.on_previous}
+    pairs = [
+        (failure, repeats[name])
+        for name, failure in first_failures(gate, [*history.results, *history.interrupted]).items()
+        if compare(failure, repeats.get(name)) == "same"
+    ]
+    decided = {result.trial.series for result in history.results if result.counts}
+    pairs += [
+        (one, one) for one in history.results if one.has_previous_failed and one.trial.series not in decided
+    ]
     waivers: list[Entry] = []
-    for name, failure in first_failures(gate, [*history.results, *history.interrupted]).items():
-        if history.folder and compare(failure, repeats.get(name)) == "same":
-            with suppress(*rejudging.UNREADABLE):
-                waivers += _further_waivers(_run(history, failure), _run(history, repeats[name]), waivers)
+    for failure, repeat in pairs:
+        with suppress(*rejudging.UNREADABLE):
+            waivers += _further_waivers(_run(history, failure), _run(history, repeat), waivers)
     return waivers
 
 
@@ -79,22 +91,16 @@ def _run(history: History, result: Result) -> _Run:
 def _further_waivers(trial: _Run, repeat: _Run, earlier: Sequence[Entry]) -> list[Entry]:
     """Waive one failure at a time, because a verdict may name the next only once that one is gone."""
     waivers, scenario = list(earlier), stored_scenario(trial.scenario)
-    on_previous = repeat.failures([])
-    while len(waivers) < len(earlier) + MAX_WAIVERS and (failures := trial.failures(waivers)):
-        if not (shared := _shared(failures, on_previous) or _shared(failures, repeat.failures(waivers))):
+    while len(waivers) < len(earlier) + MAX_WAIVERS:
+        on_previous = [*repeat.failures([]), *repeat.failures(waivers)]
+        if not (shared := next((one for one in trial.failures(waivers) if one in on_previous), None)):
             break
-        proposals = (one for one in _proposals(shared, scenario) if one not in waivers)
-        if not (
-            waiver := next((one for one in proposals if shared not in trial.failures([*waivers, one])), None)
-        ):
+        proposals = _before_upgrade(shared, scenario) if trial == repeat else _proposals(shared, scenario)
+        covering = (one for one in proposals if shared not in trial.failures([*waivers, one]))
+        if not (waiver := next(covering, None)):
             break
         waivers.append(waiver)
     return waivers[len(earlier) :]
-
-
-def _shared(failures: Sequence[_Failure], on_previous: Sequence[_Failure]) -> _Failure | None:
-    checks = {(one.check, one.fact) for one in on_previous}
-    return next((one for one in failures if (one.check, one.fact) in checks), None)
 
 
 def _failures(verdict: Verdict) -> Iterator[_Failure]:
@@ -141,6 +147,14 @@ def _proposals(failure: _Failure, scenario: Scenario) -> Iterator[Entry]:
     if failure.check == "no_crash":  # in the final stop, which belongs to no step
         yield waiver("graceful_stop", **nodes)
     yield waiver(**fact, **nodes)
+
+
+def _before_upgrade(failure: _Failure, scenario: Scenario) -> Iterator[Entry]:
+    """Yield the waivers that leave the check in force for the candidate, which has not shown the failure."""
+    steps = steps_on_previous(scenario)
+    narrow = (one for one in _proposals(failure, scenario) if set(one.get("steps", [""])) <= set(steps))
+    for waiver in (*narrow, {"check": failure.check, "steps": steps}):
+        yield waiver | {"reason": OWN_REASON}
 
 
 def _constant_part(line: str, scenario: Scenario) -> str:

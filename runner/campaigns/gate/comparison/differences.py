@@ -16,7 +16,7 @@ from runner.campaigns.gate.comparison.pooling import pool
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Gate, Result, Series
-from runner.records.comparison import Comparison
+from runner.records.comparison import MEASURES, Comparison
 from runner.records.difference_waivers import DifferenceWaiver
 from runner.reports.digest import comparisons as wording
 from runner.reports.formatting import count
@@ -64,9 +64,8 @@ def differences_of(gate: Gate, results: Sequence[Result], left_out: Mapping[str,
     progress = [Progress.of(gate, one, results) for one in comparing]
     trials = [(one.run, one.comparison) for own in progress for one in own.trials if one.comparison]
     previous = list(dict.fromkeys(trial.previous for _, trial in trials))
-    pooled = [
-        (one, acceptance.accepting(one, gate.accept, previous)) for one in (pool(trials) if trials else ())
-    ]
+    found = [*pool(trials), *_without_periods(comparing, left_out)] if trials else []
+    pooled = [(one, acceptance.accepting(one, gate.accept, previous)) for one in found]
     suspicions = [one for one, waivers in pooled if one.status == "suspected" and not waivers]
     further = confirmations(progress, suspicions)
 
@@ -80,7 +79,7 @@ def differences_of(gate: Gate, results: Sequence[Result], left_out: Mapping[str,
         return one, acceptance.proposal(one, previous[0]) if is_final else None
 
     missing = [_describe_missing(one) for one in progress if one.done < one.series.times]
-    used, found = {waiver for _, waivers in pooled for waiver in waivers}, [one for one, _ in pooled]
+    used = {waiver for _, waivers in pooled for waiver in waivers}
     return Differences(
         previous="".join(previous[:1]),
         candidate=trials[0][1].candidate if trials else "",
@@ -95,6 +94,16 @@ def differences_of(gate: Gate, results: Sequence[Result], left_out: Mapping[str,
         missing=tuple(missing),
         problem=_why_nothing_was_compared(gate, comparing, found, left_out),
     )
+
+
+def _without_periods(comparing: Sequence[Series], left_out: Mapping[str, str]) -> list[Comparison]:
+    """Return the measures of a whole network, if the gate compares only its halves."""
+    if any(one.compares == "periods" for one in comparing):
+        return []
+    name = _STANDARD_SCENARIOS[0]
+    reason = f"{name} is left out" if name in left_out else f"this gate has no scenario like {name}"
+    whole = {key: one for key, one in MEASURES.items() if one.kind in ("pace", "peers")}
+    return [Comparison(one.kind, key, "", "not compared", one.title, reason) for key, one in whole.items()]
 
 
 def _wanted(progress: Progress, confirming: Sequence[str]) -> int:
