@@ -20,6 +20,7 @@ SMALL = {
     "activities": "1",
     "catch_rate": "redis-without-log",
     "cluster": "4",
+    "comparison": "2 7",
     "contracts": "4",
     "deploy": "--trials 2 --pause 3",
     "election": "--times 1 --crashes 1",
@@ -51,7 +52,9 @@ SMALL = {
 }
 """Arguments of the benchmarks that take a size."""
 MARKS = {
-    **dict.fromkeys(["cli", "graph", "journal", "judged_load", "log_search", "page", "steps"], ()),
+    **dict.fromkeys(
+        ["cli", "comparison", "graph", "journal", "judged_load", "log_search", "page", "steps"], ()
+    ),
     "cluster": [pytest.mark.root, pytest.mark.cluster],
     "contracts": [pytest.mark.root, needs("geth")],
     "deploy": [pytest.mark.root, needs("etcd"), needs("docker-compose")],

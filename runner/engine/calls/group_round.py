@@ -53,7 +53,7 @@ class GroupRounds:
 
     def __init__(self, scenario: Scenario, group: Group, salt: bytes) -> None:
         self.group, self._salt = group, salt
-        self.recordings = {call: Recording(call, salt) for call in calls_of(scenario, group)}
+        self._recordings = {call: Recording(call, salt) for call in calls_of(scenario, group)}
         self._finality = Finality(scenario, group)
         self._reads_blocks = any(load.find and load.find.by_height for load in scenario.workload)
         self._old: list[Arguments] = []
@@ -62,14 +62,14 @@ class GroupRounds:
         self._round: Round
 
     def run(self, this: Round) -> None:
-        """Fill ``recordings``, within about ``ROUND_S``."""
+        """Send the calls, within about ``ROUND_S``."""
         self._round, self._deadline = this, time.monotonic() + ROUND_S
         earlier = [*self._old, *self._new]
         self._old = earlier[:1] + earlier[1:][-OLD_BLOCKS:]
-        for call, recording in self.recordings.items():
+        for call, recording in self._recordings.items():
             recording.begin(set(self._arguments(call, self._old)))
         self._new = self._new_arguments()
-        plain = [call for call in self.recordings if not call.subscribes]
+        plain = [call for call in self._recordings if not call.subscribes]
         self._ask_all(plain)
         if this.step is None:  # later rounds repeat these calls on the previous version
             return
@@ -79,6 +79,11 @@ class GroupRounds:
             self._pause(for_tip=number == 1)
             self._ask_all([call for call in plain if number == 1 or call.about == "node"])
         subscriptions.join()
+
+    def event_fields(self) -> Iterator[dict[str, Any]]:
+        """Yield each call's part of the ``answers`` events of the last round."""
+        for recording in self._recordings.values():
+            yield {"group": self.group.name, **recording.fields()}
 
     def _facts(self) -> list[Mapping[str, Any]]:
         facts = self._round.facts()
@@ -123,10 +128,9 @@ class GroupRounds:
 
     def _score(self, height: int) -> tuple[bool, int]:
         """Return whether a block has the writes that it could have, and how many arguments it offers."""
-        calls = [call for call in self.recordings if call.needs == {"height"} and not call.subscribes]
-        calls = [call for call in calls if call.call.take][:1] + [call for call in calls if call.load][
-            :1
-        ] or calls[:1]
+        calls = [call for call in self._recordings if call.needs == {"height"} and not call.subscribes]
+        takers, lookups = [call for call in calls if call.call.take], [call for call in calls if call.load]
+        calls = takers[:1] + lookups[:1] or calls[:1]
         requests = [Request(call, self._round.nodes[0], {"height": height}, {}) for call in calls]
         results = [result for result, _ in self._round.client.send(requests, 2.0)]
         block = Arguments(height, {})
@@ -152,7 +156,7 @@ class GroupRounds:
             blocks = self._new if call.about == "node" and call.needs else [*self._old, *self._new]
             asks = [(call, *one) for one in self._arguments(call, blocks).items()]
             if time.monotonic() > self._deadline:
-                self.recordings[call].problem = f"the round of calls took more than {ROUND_S:.0f} s"
+                self._recordings[call].problem = f"the round of calls took more than {ROUND_S:.0f} s"
             elif call.call.request.command:  # many processes at once would disturb the nodes
                 for ask in asks:
                     self._ask([ask], call.timeout_s)
@@ -161,7 +165,7 @@ class GroupRounds:
 
     def _subscribe(self) -> None:
         """Open all subscriptions at once, because each waits for an event. Repeat those that were quick."""
-        calls = [call for call in self.recordings if call.subscribes]
+        calls = [call for call in self._recordings if call.subscribes]
         began = time.monotonic()
         for number in range(PASSES):
             asks = [
@@ -170,7 +174,7 @@ class GroupRounds:
             if not asks or (number >= 2 and time.monotonic() > began + TIP_WAIT_S):
                 return
             self._ask(asks, max(call.timeout_s for call, _, _ in asks))
-            calls = [call for call in calls if self.recordings[call].has_answered]
+            calls = [call for call in calls if self._recordings[call].has_answered]
 
     def _ask(self, asks: Sequence[tuple[GroupCall, str, list[Arguments]]], timeout_s: float) -> None:
         """Send calls with their arguments to all nodes at the same moment, and record the responses."""
@@ -182,7 +186,7 @@ class GroupRounds:
         ]
         results = iter(self._round.client.send(requests, timeout_s))
         for call, arguments, blocks in asks:
-            recording = self.recordings[call]
+            recording = self._recordings[call]
             for node, response, took_s in _responses(call, nodes, results):
                 recording.add(node, arguments, response, took_s, is_candidate=node in self._round.candidate)
                 for block in blocks:

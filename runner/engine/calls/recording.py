@@ -98,12 +98,16 @@ class Recording:
                 self._examples[path_text(_masked(path))] = arguments, *_first_difference(old[path], new[path])
 
     def fields(self) -> dict[str, Any]:
-        """Return the fields of the event that depend on the responses."""
+        """Return the fields of the event that describe the call and its responses."""
         paths: dict[Path, int] = {}
         documents = [
             [(paths.setdefault(path, len(paths)), *rest) for path, *rest in rows] for rows in self._documents
         ]
         return {
+            "call": self._call.call.name,
+            "about": self._call.about,
+            "from_preset": self._call.from_preset,
+            "timeout_s": self._call.timeout_s,
             "replies": list(self._replies.values()),
             "paths": [_masked(path) for path in paths],
             "documents": documents,

@@ -88,19 +88,8 @@ class CallRounds:
         ended, self._running = self._running, {}
         for rounds, done in ended.items():
             done.result()
-            for call, recording in rounds.recordings.items():
-                emit(
-                    self._live.write,
-                    AnswersEvent,
-                    step=self._step,
-                    group=rounds.group.name,
-                    call=call.call.name,
-                    about=call.about,
-                    from_preset=call.from_preset,
-                    timeout_s=call.timeout_s,
-                    **recording.fields(),
-                    **since(self._began),
-                )
+            for fields in rounds.event_fields():
+                emit(self._live.write, AnswersEvent, step=self._step, **fields, **since(self._began))
         return True
 
 

@@ -73,7 +73,7 @@ class CallFields(Values):
     """
     about: Literal["final", "state", "node", "missing"] | None = None
     """Subject of the call. For ``final`` data, values are compared. ``state`` is final data that a node may
-    prune, so an error counts only for a recent block. For the ``node`` or the tip of its chain, only fields
+    prune, so an error about an old block counts only side by side. For the ``node`` or its tip, only fields
     and types are compared. For a ``missing`` object, the error code or the empty response must stay the same.
     Default: ``final`` for a call with an argument, unless it subscribes; otherwise ``node``.
     """
