@@ -27,13 +27,14 @@ class Costs:
     """A node counts for as long as its value is known."""
 
     def __init__(self) -> None:
-        self._times: list[float] = []
+        self.has_usage = False
+        """False for a journal of 0.6.0, whose verdict must stay as it is."""
+        self._times = array("d")
         self._sums = {fact: _Sums() for fact in MEASURED_FACTS}
 
     def record(self, t: float, sample: Mapping[str, Any], helpers: Container[str]) -> None:
-        """Add a sample. Those of a journal without ``usage`` are ignored, so that its verdict stays."""
-        if not self._times and "usage" not in sample:
-            return
+        """Add a sample."""
+        self.has_usage |= "usage" in sample
         elapsed_s = t - self._times[-1] if self._times else 0.0
         self._times.append(t)
         for fact, sums in self._sums.items():

@@ -40,7 +40,8 @@ def start(name: str, node: str) -> None:
     labels = [f"com.docker.compose.{key}" for key in (f"project={name}", "service=node")]
     about = ["--name", f"{name}-{node}", "--network", name, *(f"--label={label}" for label in labels)]
     code = f"--volume={Path(node_program.__file__)}:/program.py:ro"
-    engine().docker("run", "--detach", *about, code, IMAGE, "python3", "/program.py", node, str(PORT))
+    program = ["python3", "/program.py", node, str(PORT)]
+    engine().docker("run", "--detach", *about, code, "--volume=/data", IMAGE, *program)
 
 
 class DockerBench(Pipes):

@@ -6,10 +6,12 @@ import time
 
 import pytest
 
+from faults.agent.monitor.usage.meter import Usage
 from faults.conditions.ports import PortCut
 from faults.model import ClockCondition, NodeStatus, Status
 from runner.networks.base import Held
 from tests.conformance.conftest import on
+from tests.conformance.docker_bench import DockerBench
 
 SLACK_S = 1.0
 """How late a busy machine may be; being early is never forgiven."""
@@ -141,16 +143,28 @@ def test_udp_traffic_is_reported_only_for_links_that_are_not_cut(bench, sessions
 # --- processes and clocks
 
 
-@on("attach", "docker", "two-hosts")
-def test_the_resources_of_every_node_are_sampled(bench, sessions):
+@on("local", "attach", "docker", "kubernetes", "two-hosts", "ssh", "containers-over-ssh")
+def test_the_resources_and_usage_of_every_node_are_sampled(bench, sessions):
     session = sessions(lease_s=30)
-    session.driver.link.request("observe", monitor=True, every=0.5, processes=True)
+    logs = {name: str(log) for name in bench.names if (log := session.driver.log_of(name))}
+    session.driver.link.request("tail", monitor=True, files=logs, patterns={})
+    session.driver.link.request("observe", monitor=True, every=0.5, processes=True, sockets=True)
+    driver = session.driver.network.driver
+    has_folder = session.driver.data_of(bench.names[0]) or isinstance(bench, DockerBench)
 
-    def measured():
-        reports = (event.get("resources", {}) for event in session.events)
-        return {name for report in reports for name, used in report.items() if used and all(used)}
+    def latest(key):
+        rows = {name: row for event in session.events for name, row in event.get(key, {}).items()}
+        return [rows.get(name) or () for name in bench.names]
 
-    session.until(lambda: measured() == set(bench.names), "every node has memory, open files and threads")
+    def is_measured(used):
+        is_known = used.cpu_time and used.bytes_sent and None not in (used.disk_written, used.log_size)
+        # A pod has only its writable layer, which not every host shows.
+        return is_known and (driver == "kubernetes" or used.disk_usage == (0 if has_folder else None))
+
+    session.until(lambda: all(row and all(row) for row in latest("resources")), "every node has resources")
+    with bench.streams("p2p") as p2p:
+        p2p.heard()
+        session.until(lambda: all(is_measured(Usage(*row)) for row in latest("usage")), "all have usage")
 
 
 @pytest.mark.can("pause")

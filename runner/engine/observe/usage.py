@@ -11,12 +11,15 @@ _COUNTERS = [index for index, fact in enumerate(USAGE_FACTS) if fact in COUNTER_
 
 
 class UsageTotals:
-    """An agent counts from 0 when a node moves to its host, or when it replaces a lost agent."""
+    """A counter falls when a node moves to another host, or when an agent replaces a lost one.
+
+    The lower value is only a baseline, because it may include what a running process had used before.
+    """
 
     def __init__(self) -> None:
         self.latest: dict[str, Row] = {}
         self._counters: dict[tuple[str, int], tuple[float, float]] = {}
-        """Node and index → the last reported value, and the sum of the values before each reset."""
+        """Node and index → the last reported value, and the sum of its falls."""
 
     def update(self, reported: Mapping[str, Row]) -> dict[str, Row]:
         """Return the reported rows, each with its counters continued."""
@@ -26,7 +29,7 @@ class UsageTotals:
             for index in _COUNTERS:
                 if (value := row[index]) is not None:
                     last, earlier = self._counters.get((node, index), (0, 0))
-                    earlier += last if value < last else 0
+                    earlier += max(0, last - value)
                     self._counters[node, index] = value, earlier
                     row[index] = round(earlier + value, 2)
         self.latest |= rows

@@ -9,7 +9,7 @@ from runner.state.index import JournalIndex
 
 def cost_stats(index: JournalIndex) -> dict[str, dict[str, float]]:
     """Return the verdict's ``costs``. The nodes' first start, up to the steady state, is left out."""
-    if index.zero is None:
+    if index.zero is None or not index.costs.has_usage:
         return {}
     run = Spans([(index.zero, index.closed)])
     faults = Spans(

@@ -21,9 +21,9 @@ from faults.agent.monitor.usage.udp_bytes import UdpBytes
 from faults.agent.worker.event_loop import SLICE_S, MonitorLoop, Task
 from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
-INTERVAL_PER_NODE_S = 0.014
+INTERVAL_PER_NODE_S = 0.017
 MAX_INTERVAL_S = 10.0
-"""With samples 0.5 s apart, up to 35 nodes are read at every sample, and 100 at least every 2 s."""
+"""With samples 0.5 s apart, up to 29 nodes are read at every sample, and 100 every 2 s."""
 _LOG_DESCRIPTORS = 32
 """How many of a process's first descriptors are searched for its log."""
 _YOUNG_S = 10.0

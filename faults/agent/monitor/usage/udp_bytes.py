@@ -76,7 +76,9 @@ class UdpBytes:
                 yield None
                 slice_end = monotonic() + SLICE_S
         unknown |= self._ambiguous
-        return {node.name: self._totals[node.name] for node in self._nodes if node.name not in unknown}
+        # A node that returns from another host counts from 0.
+        self._totals = Counter({node.name: self._totals[node.name] for node in self._nodes})
+        return {name: total for name, total in self._totals.items() if name not in unknown}
 
     def close(self) -> None:
         """Remove all counters."""
