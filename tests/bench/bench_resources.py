@@ -48,14 +48,14 @@ class Network:
     def __init__(self, count: int, stack: ExitStack) -> None:
         lab = stack.enter_context(closing(Lab(count)))
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        files = [stack.enter_context(open(os.devnull)).fileno() for _ in range(100)]
+        files = [stack.enter_context(open(os.devnull)).fileno() for _ in range(100)]  # noqa: SIM115
         self.pids, self.logs, self.ends, self.described = {}, [], [], lab.described()
         for i, node in enumerate(self.described):
             (data := folder / node["name"]).mkdir()
             for number in range(FILES):
                 (data / str(number)).write_text("block")
             node |= {"data": str(data), "log": f"{data}.log"}
-            self.logs.append(log := stack.enter_context(open(node["log"], "ab", buffering=0)))
+            self.logs.append(log := stack.enter_context(open(node["log"], "ab", buffering=0)))  # noqa: SIM115
             options = {"pass_fds": files, "stdout": log, "start_new_session": True}
             process = lab.inside(i, lambda options=options: subprocess.Popen(["sleep", "600"], **options))
             stack.enter_context(process)
