@@ -21,12 +21,16 @@ from runner.scenario.model import Group, Scenario
 NEW_BLOCKS, OLD_BLOCKS = 3, 4
 """How many blocks a round adds, and how many of the latest rounds' blocks it repeats besides the first."""
 SEARCHED_BLOCKS = 12
-ROUND_S = 60.0
+ROUND_S = 180.0
+BATCH = 8
+"""The most requests that a node gets at once. Bitcoin Core's queue holds 16."""
 PAUSE_S = 0.3, 0.9
 """The range of the time between two passes. A fixed time could meet the same phase of every block."""
 TIP_WAIT_S, LONG_WAIT_S = 3.0, 12.0
 PASSES = 4
 """Final data is asked for twice. A call that is compared only by shape needs more samples."""
+Ask = tuple[GroupCall, str, list[Arguments]]
+"""A call, the label of its arguments, and the blocks that have these."""
 
 
 @dataclass(frozen=True)
@@ -152,16 +156,30 @@ class GroupRounds:
     # -- sending
 
     def _ask_all(self, calls: Sequence[GroupCall]) -> None:
+        for batch in self._batches(calls):
+            if time.monotonic() < self._deadline:
+                self._ask(batch)
+                continue
+            for call, _, _ in batch:
+                self._recordings[call].problem = f"the round of calls took more than {ROUND_S:.0f} s"
+
+    def _batches(self, calls: Sequence[GroupCall]) -> Iterator[list[Ask]]:
+        """Yield the requests to send together. On a busy host, each trip to the agent is slow."""
+        batch: list[Ask] = []
         for call in calls:
             blocks = self._new if call.about == "node" and call.needs else [*self._old, *self._new]
-            asks = [(call, *one) for one in self._arguments(call, blocks).items()]
-            if time.monotonic() > self._deadline:
-                self._recordings[call].problem = f"the round of calls took more than {ROUND_S:.0f} s"
-            elif call.call.request.command:  # many processes at once would disturb the nodes
-                for ask in asks:
-                    self._ask([ask], call.timeout_s)
-            elif asks:
-                self._ask(asks, call.timeout_s)
+            # Many processes at once would disturb the nodes.
+            size = 1 if call.call.request.command else BATCH
+            for one in self._arguments(call, blocks).items():
+                if batch and (len(batch) >= size or batch[0][0].timeout_s != call.timeout_s):
+                    yield batch
+                    batch = []
+                batch.append((call, *one))
+            if batch and call.call.take:  # the next calls need its values
+                yield batch
+                batch = []
+        if batch:
+            yield batch
 
     def _subscribe(self) -> None:
         """Open all subscriptions at once, because each waits for an event. Repeat those that were quick."""
@@ -173,10 +191,10 @@ class GroupRounds:
             ]
             if not asks or (number >= 2 and time.monotonic() > began + TIP_WAIT_S):
                 return
-            self._ask(asks, max(call.timeout_s for call, _, _ in asks))
+            self._ask(asks)
             calls = [call for call in calls if self._recordings[call].has_answered]
 
-    def _ask(self, asks: Sequence[tuple[GroupCall, str, list[Arguments]]], timeout_s: float) -> None:
+    def _ask(self, asks: Sequence[Ask]) -> None:
         """Send calls with their arguments to all nodes at the same moment, and record the responses."""
         facts, nodes = self._round.facts(), self._round.nodes
         requests = [
@@ -184,7 +202,7 @@ class GroupRounds:
             for call, _, blocks in asks
             for node in nodes
         ]
-        results = iter(self._round.client.send(requests, timeout_s))
+        results = iter(self._round.client.send(requests, max(call.timeout_s for call, _, _ in asks)))
         for call, arguments, blocks in asks:
             recording = self._recordings[call]
             for node, response, took_s in _responses(call, nodes, results):

@@ -85,6 +85,8 @@ class _Comparison:
         call = self._call
         if not (call.previous and call.candidate):
             return call.problem or ("no node replied" if call.first_round else "the run gave it no arguments")
+        if all(reply.times < 2 for reply in call.candidate) and call.problem:
+            return call.problem  # no difference counts unless it is repeated
         if any(reply.document for reply in call.previous):
             return ""
         outcome = call.previous[-1].outcome

@@ -56,7 +56,7 @@ calls:
     {rpc: decodescript, params: [76a9145e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e5e88ac], about: final, take: {address: p2sh}}
   validateaddress: {rpc: validateaddress, params: [$arg.address]}
   createrawtransaction: {rpc: createrawtransaction, params: [[{txid: $arg.tx, vout: 0}], {}]}
-  gettxout: {rpc: gettxout, params: [$arg.coinbase, 0], ignore: [bestblock, confirmations]}
+  gettxout: {rpc: gettxout, params: [$arg.coinbase, 0], ignore: [bestblock, confirmations], about: state}
   gettxoutproof: {rpc: gettxoutproof, params: [[$arg.tx], $arg.hash], take: {proof: .}}
   verifytxoutproof: {rpc: verifytxoutproof, params: [$arg.proof]}
   getblockhash (missing): {rpc: getblockhash, params: [999999999], about: missing}

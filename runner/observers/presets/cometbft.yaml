@@ -107,7 +107,6 @@ calls:
     params: {query: tm.event='Tx' AND tx.height>$arg.tx_height}
     http: /websocket
     subscribe: websocket
-    timeout: 5s
     ignore: [result.events.*, result.data.value.TxResult.index, result.data.value.TxResult.result.*]
   metrics: {prometheus: /metrics, ports: {metrics: 26660}}
 

@@ -100,7 +100,10 @@ calls:
     post: {key: $key_base64}
     about: node
     # Only a key that was written once has the same history in every round.
-    take: {written: "kvs[?version == '1'].mod_revision | [0]", value: "kvs[?version == '1'].value | [0]", before: kvs.0.create_revision - 1}
+    take:
+      written: kvs[?version == '1'].mod_revision | [0]
+      value: kvs[?version == '1'].value | [0]
+      before: kvs.0.create_revision - 1
   get (revision):
     http: /v3/kv/range
     post: {key: $key_base64, revision: $arg.written}
@@ -148,6 +151,10 @@ calls:
     subscribe: lines
     about: state
     ignore: [result.header]
+  watch (new writes):
+    http: /v3/watch
+    post: {create_request: {key: $key_base64, range_end: AA==}}
+    subscribe: lines
   member/list:
     http: /v3/cluster/member/list
     post: {}
@@ -163,8 +170,9 @@ calls:
   lease/timetolive (missing):
     http: /v3/lease/timetolive
     post: {ID: 24158, keys: true}
-    about: missing
+    about: final
     ignore: [header]
+  lease/leases: {http: /v3/lease/leases, post: {}, ignore: [leases]}
   /version: {http: /version}
   /health: {http: /health}
   /readyz: {http: /readyz}

@@ -25,14 +25,14 @@ calls:
     params: [0x$height, true]
     take:
       hash: hash
-      lower: number - 3
+      lower: number - 1
       miner: miner
       tx: transactions[-1].hash
       index: transactions[-1].transactionIndex
       sender: transactions[-1].from
-      recipient: transactions[-1].to
   eth_getBlockByHash: {rpc: eth_getBlockByHash, params: [$arg.hash, false]}
-  eth_getBlockByNumber (genesis): {rpc: eth_getBlockByNumber, params: ['0x0', false], about: final}
+  eth_getBlockByNumber (genesis): {rpc: eth_getBlockByNumber, params: [earliest, false], about: final}
+  eth_getBlockByNumber (pending): {rpc: eth_getBlockByNumber, params: [pending, false], ignore: [transactions]}
   eth_getBlockTransactionCountByNumber: {rpc: eth_getBlockTransactionCountByNumber, params: [0x$height]}
   eth_getBlockTransactionCountByHash: {rpc: eth_getBlockTransactionCountByHash, params: [$arg.hash]}
   eth_getUncleCountByBlockNumber: {rpc: eth_getUncleCountByBlockNumber, params: [0x$height]}
@@ -41,22 +41,26 @@ calls:
   eth_getTransactionByBlockHashAndIndex: {rpc: eth_getTransactionByBlockHashAndIndex, params: [$arg.hash, $arg.index]}
   eth_getTransactionByBlockNumberAndIndex:
     {rpc: eth_getTransactionByBlockNumberAndIndex, params: [0x$height, $arg.index]}
-  eth_getTransactionReceipt:
-    rpc: eth_getTransactionReceipt
-    params: [$arg.tx]
-    take: {emitter: 'logs[0].address', topic: 'logs[0].topics[0]'}
+  eth_getTransactionReceipt: {rpc: eth_getTransactionReceipt, params: [$arg.tx]}
   eth_getBlockReceipts: {rpc: eth_getBlockReceipts, params: [0x$height]}
-  eth_getLogs (range): {rpc: eth_getLogs, params: [{fromBlock: 0x$arg.lower, toBlock: 0x$height}]}
+  eth_getLogs (range):
+    rpc: eth_getLogs
+    params: [{fromBlock: 0x$arg.lower, toBlock: 0x$height}]
+    take:
+      contract: '[?topics] | [-1].address'
+      topic: '[?topics] | [-1].topics[0]'
+      logging_tx: '[?topics] | [-1].transactionHash'
+  eth_getTransactionReceipt (logs): {rpc: eth_getTransactionReceipt, params: [$arg.logging_tx]}
   eth_getLogs (block): {rpc: eth_getLogs, params: [{blockHash: $arg.hash}]}
   eth_getLogs (filter):
     rpc: eth_getLogs
-    params: [{fromBlock: 0x$arg.lower, toBlock: 0x$height, address: $arg.emitter, topics: [$arg.topic]}]
+    params: [{fromBlock: 0x$arg.lower, toBlock: 0x$height, address: $arg.contract, topics: [$arg.topic]}]
   eth_feeHistory: {rpc: eth_feeHistory, params: ['0x3', 0x$height, [10, 50, 90]], about: state}
   eth_getBalance: {rpc: eth_getBalance, params: [$arg.sender, 0x$height], about: state}
   eth_getBalance (block hash): {rpc: eth_getBalance, params: [$arg.miner, {blockHash: $arg.hash}], about: state}
   eth_getTransactionCount: {rpc: eth_getTransactionCount, params: [$arg.sender, 0x$height], about: state}
-  eth_getCode: {rpc: eth_getCode, params: [$arg.recipient, 0x$height], about: state}
-  eth_getStorageAt: {rpc: eth_getStorageAt, params: [$arg.recipient, '0x0', 0x$height], about: state}
+  eth_getCode: {rpc: eth_getCode, params: [$arg.contract, 0x$height], about: state}
+  eth_getStorageAt: {rpc: eth_getStorageAt, params: [$arg.contract, '0x0', 0x$height], about: state}
   eth_getProof: {rpc: eth_getProof, params: [$arg.sender, ['0x0'], 0x$height], about: state}
   # A call without 'to' runs its data, so no contract is needed. This code returns the block's number, time, coinbase,
   # chain ID, gas limit, parent and randomness.
@@ -119,6 +123,6 @@ calls:
   eth_maxPriorityFeePerGas: {rpc: eth_maxPriorityFeePerGas}
   eth_blobBaseFee: {rpc: eth_blobBaseFee}
   eth_accounts: {rpc: eth_accounts}
-  net_listening: {rpc: net_listening}
+  net_listening: {rpc: net_listening, about: final}
   web3_clientVersion: {rpc: web3_clientVersion}
   eth_subscribe newHeads: {rpc: eth_subscribe, params: [newHeads], subscribe: websocket, ports: {ws: 8546}}

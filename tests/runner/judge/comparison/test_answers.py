@@ -2,6 +2,7 @@
 
 import pytest
 
+from runner.engine.calls import group_round
 from runner.records.comparison import ANSWER, METRIC
 from tests.builders.read_calls import CALLS, METRICS, NOT_FOUND, CallTrial
 
@@ -169,6 +170,12 @@ def test_timeouts_while_the_host_stalled_are_not_compared():
     changes, examined = CallTrial("halves", DEFECTS["hang"][0], stalls=[{"from": 0, "to": 999}]).compared()
     assert changes == []
     assert [(one.of, one.count) for one in examined if one.problem] == [("search", 0)]
+
+
+def test_call_that_was_sent_only_once_in_time_is_not_compared(monkeypatch):
+    monkeypatch.setattr(group_round, "ROUND_S", 0.5)
+    _, examined = CallTrial("halves", DEFECTS["value"][0]).compared()
+    assert not any(one.count for one in examined if one.measure == ANSWER)
 
 
 def test_lost_old_state_shows_side_by_side_and_needs_another_trial():
