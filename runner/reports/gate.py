@@ -47,9 +47,10 @@ def markdown(gate: Mapping[str, Any], folder: Path | None = None) -> str:
         [markdown_block(digest.items)],
         markdown_table(heading, series) if series else [],
         [f"- {escape_markdown(text)}" for text in notes(gate)],
+        ["<details><summary>The figures of both versions</summary>"] * bool(compared),
+        [*markdown_table(comparisons.TABLE_HEADING, compared), "", "</details>"] * bool(compared),
         ["<details><summary>The evidence for each rule</summary>"],
         markdown_table(RULE_HEADING, rules(gate)),
-        markdown_table(comparisons.TABLE_HEADING, compared) if compared else [],
         [f"- {escape_markdown(text)}" for text in spots],
         ["</details>"],
     ]

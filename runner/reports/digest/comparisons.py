@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from faults.name_lists import abbreviate
-from runner.records.comparison import MEASURES
+from runner.records.comparison import FACTOR, MEASURES
 from runner.records.difference_waivers import ACCEPT, DifferenceWaiver
 from runner.records.pasted_lines import ListPlace
 from runner.reports.digest.model import Item, Mark, Record
 from runner.reports.formatting import truncate
 
 RULE = "differences"
-TABLE_HEADING = ("comparison", "result", "previous", "candidate", "ratio (range)", "finding")
+TABLE_HEADING = ("comparison", "result", "previous", "candidate", "change (range)", "note")
 MAX_LISTED = 4
 _MAX_LISTED_WIDTH = 90
 _NARROW = 0.1
@@ -37,13 +37,18 @@ def statement(one: Record) -> str:
     return f"{label(one)}: {ratio}{_finding(one)}"
 
 
-def _finding(one: Record) -> str:
+def _remark(one: Record) -> str:
+    """Explain a status that the finding alone does not."""
     if one["status"] == "suspected":
-        return f"{one['text']}; {'not confirmed yet' if one['repeat'] else 'no trial could confirm this'}"
+        return "not confirmed yet" if one["repeat"] else "no trial could confirm this"
     if one["status"] == "accepted":
         limit = f" up to {one['waiver']['up_to']}" if one["waiver"]["up_to"] else ""
-        return f"{one['text']}; accepted{limit}: {one['waiver']['reason']}"
-    return str(one["text"])
+        return f"accepted{limit}: {one['waiver']['reason']}"
+    return ""
+
+
+def _finding(one: Record) -> str:
+    return "; ".join(filter(None, (one["text"], _remark(one))))
 
 
 def finding_items(gate: Record) -> list[Item]:
@@ -100,19 +105,23 @@ def waiver_items(gate: Record) -> Iterator[Item]:
 
 def table_rows(gate: Record) -> list[tuple[str, ...]]:
     """Return the cells of ``TABLE_HEADING`` for every comparison."""
-    return [
-        (
-            label(one),
-            one["status"],
-            *(
-                "–" if one[key] is None else f"{_number(one[key])} {one['unit']}"
-                for key in ("previous", "candidate")
-            ),
-            "–" if one["ratio"] is None else _ratio(one),
-            _finding(one),
-        )
-        for one in gate.get("comparisons", ())
-    ]
+    return [_cells(one) for one in gate.get("comparisons", ())]
+
+
+def _cells(one: Record) -> tuple[str, ...]:
+    if one["previous"] is None:
+        return label(one), one["status"], "–", "–", "–", _finding(one)
+    previous, candidate = (_amount(_number(one[key]), one) for key in ("previous", "candidate"))
+    note = _finding(one) if one["status"] in ("suspected", "not compared") else _remark(one)
+    change = _excess(one) if one["ratio"] is None else _ratio(one)
+    return (
+        label(one),
+        one["status"],
+        previous,
+        candidate,
+        change,
+        "too small to count" * _is_slight(one) or note,
+    )
 
 
 def _with(gate: Record, status: str) -> list[Record]:
@@ -124,18 +133,52 @@ def _unchanged_items(comparisons: Sequence[Record]) -> Iterator[Item]:
     by_group: dict[str, list[Record]] = {}
     for one in (one for one in comparisons if one["measure"] in MEASURES):
         by_group.setdefault(one["of"], []).append(one)
+    margin = f"ratios within ±{_NARROW:g} unless given"
     for group, own in by_group.items():
-        margin = f"; ratios within ±{_NARROW:g} unless given" if any(map(_is_narrow, own)) else ""
-        yield Item(Mark.PASSED, f"{group}{group and ': '}{', '.join(map(_figure, own))}{margin}")
+        level = [one for one in own if one["ratio"] is None and not round(one["size"], 1)]
+        figures = ", ".join(_figure(one) for one in own if one not in level)
+        if any(map(_is_narrow, own)) and margin:
+            figures, margin = f"{figures}; {margin}", ""
+        parts = filter(None, (figures, _unchanged(level)))
+        yield Item(Mark.PASSED, f"{group}{group and ': '}{'; '.join(parts)}")
     if examined := [statement(one) for one in comparisons if one["measure"] not in MEASURES]:
         yield Item(Mark.PASSED, "; ".join(examined))
 
 
+def _unchanged(level: Sequence[Record]) -> str:
+    """Name the measures without an excess; the leaks with one word, if all of them are."""
+    leaks = {name for name, measure in MEASURES.items() if measure.kind == "leak"}
+    has_all = leaks <= {one["measure"] for one in level}
+    titles = dict.fromkeys("leaks" if has_all and one["kind"] == "leak" else one["title"] for one in level)
+    return f"no change in {', '.join(titles)}" if titles else ""
+
+
 def _figure(one: Record) -> str:
     if one["ratio"] is None:
-        excess = round(one["size"], 1)
-        return f"{one['title']} {excess:+g} {one['unit']}" if excess else f"{one['title']} +0"
-    return f"{one['title']} {one['ratio']:.1f}×" if _is_narrow(one) else f"{one['title']} {_ratio(one)}"
+        return f"{one['title']} {_excess(one)}"
+    ratio = f"{one['ratio']:.1f}×" if _is_narrow(one) else _ratio(one)
+    return f"{one['title']} {ratio}" + f" but only {_excess(one)}" * _is_slight(one)
+
+
+def _is_slight(one: Record) -> bool:
+    """Return whether a ratio would be a difference, if its excess were not below the floor."""
+    return bool(one["status"] == "same" and (one["ratio"] or 0) >= FACTOR)
+
+
+def _excess(one: Record) -> str:
+    excess = one["candidate"] - one["previous"]
+    digits = f"{excess:+.0f}" if abs(excess) >= 10 else f"{round(excess, 2) + 0:+.2g}"
+    return _amount(digits, one)
+
+
+def _amount(number: str, one: Record) -> str:
+    """Add the unit, unless the title says it."""
+    unit = (
+        "/min" if one["kind"] == "leak" and one["unit"].removesuffix("/min") in one["title"] else one["unit"]
+    )
+    return number + (
+        "" if unit in one["title"].split() else unit if unit.startswith(("%", "/")) else f" {unit}"
+    )
 
 
 def _is_narrow(one: Record) -> bool:

@@ -95,7 +95,7 @@ def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     """Begin with what decided, and list the scenarios that passed in place of the rules that did."""
     items = [replace(item, source="") for item in items]  # the gate has rewritten and joined the files
     compared = [*comparisons.other_items(gate)]
-    passed = [*candidate.passed_items(gate), *compared]
+    passed = sorted([*compared, *candidate.passed_items(gate)], key=lambda item: item.mark is not Mark.PASSED)
     if gate["answer"] == "launch":  # its reasons repeat the comparison
         shown = {item.text for item in compared}
         return [*passed, *(item for item in items if item.mark is not Mark.PASSED and item.text not in shown)]

@@ -1,4 +1,4 @@
-"""Charts the costs, pace and latency of each node over time, in the colour of the version that it ran."""
+"""Charts the measures of each node over time, in the colour of the version that it ran."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ WINDOW_S = 6.0
 """Rates and medians look back this far, or one column if that is longer."""
 BLOCKS = 3
 """The block time is the mean of this many intervals."""
-MAX_NODES = 24
+MAX_NODES = 12
+"""Of the nodes that end with each version."""
 Curve = Callable[[Span], float | None]
 """Returns a node's value in a window of the run clock, if it has one."""
 
@@ -56,22 +57,24 @@ def version_charts(
     groups = {group.name for group in scenario.network.groups if group.versions and not group.helper}
     nodes = [node.name for node in index.nodes if node.group in groups]
     zero, end = index.start, max((until for _, until in periods), default=index.closed)
-    grid, scale = _grid(index, nodes[:MAX_NODES], periods, end), Scale(0.0, end - zero)
-    charts = (_chart(*one, grid) for one in _curves(readings, index, nodes[:MAX_NODES]))
+    grid, scale = _grid(index, nodes, periods, end), Scale(0.0, end - zero)
+    upgraded = [node for node in nodes if grid.is_candidate[node][-1]]
+    drawn = [node for node in nodes if node not in upgraded][:MAX_NODES] + upgraded[:MAX_NODES]
+    charts = (_chart(*one, grid) for one in _curves(readings, index, drawn))
     return {
-        "previous": comparison["previous"],
-        "candidate": comparison["candidate"],
+        "previous": comparison.get("previous", ""),
+        "candidate": comparison.get("candidate", ""),
         "charts": [chart for chart in charts if chart["lines"]],
         "periods": [scale.bar(since - zero, until - zero, "period", "") for since, until in periods],
         "ticks": scale.ticks(),
         "size": (COLUMNS, HEIGHT),
-        "note": f"Only the first {MAX_NODES} of {len(nodes)} nodes are drawn." * (len(nodes) > MAX_NODES),
+        "note": f"Only {len(drawn)} of {len(nodes)} nodes are drawn." * (len(drawn) < len(nodes)),
     }
 
 
 def _grid(index: JournalIndex, nodes: Sequence[str], periods: Sequence[Span], end: float) -> _Grid:
     column_s = (end - index.start) / COLUMNS
-    times = [index.start + column * column_s for column in range(COLUMNS + 1)]
+    times = [min(end, index.start + column * column_s) for column in range(COLUMNS + 1)]
     windows = [(t - max(WINDOW_S, column_s), t) for t in times]
     versions = VersionPeriods(index.model_timeline, index.lifecycle_events, index.replacements)
     ran = {node: [versions.during(node, *window) for window in windows] for node in nodes}
@@ -100,7 +103,9 @@ def _curves(
         curves: dict[str, Curve] = {
             one: partial(value, readings.measured(fact, one), factor) for one in nodes
         }
-        yield MEASURES[measure].title, MEASURES[measure].unit, curves
+        title, unit = MEASURES[measure].title, MEASURES[measure].unit
+        yield title, "" if unit in title else unit, curves
+    yield "peers", "", {one: partial(_level, readings.degrees[one], 1.0) for one in nodes}
 
 
 def _level(series: Series[float], factor: float, window: Span) -> float | None:
