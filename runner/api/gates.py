@@ -132,7 +132,6 @@ def gate(
         if pods:
             definition = replace(definition, image=pods.image)
         definition = pins.apply(definition, folder.path, loaded_gate.scenarios)
-        definition = resume.with_retired_series(definition, stored) if stored else definition
 
     flags: dict[str, object] = {
         "allow_exec": session.allow_exec,

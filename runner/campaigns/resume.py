@@ -11,21 +11,18 @@ import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import replace
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 
 from faults.agent.processes.executables import is_program
 from runner.campaigns import trial_identity
 from runner.campaigns.attestation import manifest, resume_check
 from runner.campaigns.gate import folder, state
-from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.gate.gate_file import network_file_of, scenario_of
-from runner.campaigns.gate.state import GateState
 from runner.campaigns.gate.tally import identity_of, short_list
-from runner.campaigns.model import Baseline, Gate, Series
+from runner.campaigns.model import Baseline, Gate
 from runner.campaigns.trials import trial_records, waiver_changes
 from runner.campaigns.trials.history import History, read_history, unrecorded
 from runner.campaigns.trials.sources import Sources, first_sources
@@ -35,8 +32,8 @@ from runner.scenario.model import Scenario
 
 ORPHAN_TIMEOUT_S = 180.0
 """How long trials may take to heal and end after their campaign was killed."""
-_Scenarios = Callable[[str], list[Scenario]]
-"""Loads the scenarios that now stand for a series."""
+_Scenarios = Callable[[str], Scenario | None]
+"""Loads the scenario of a series, as its files are now."""
 
 
 def sources_of(gate: Gate) -> Sources:
@@ -53,7 +50,12 @@ def sources_of(gate: Gate) -> Sources:
 
 def changes(gate: Gate, campaign: Path) -> list[str]:
     """Describe the gate's inputs that have changed since the trials in the folder ``campaign`` ran."""
-    return _changes(gate, read_history(campaign, as_run=True), cache(partial(_scenario_for, gate)))
+    return _changes(gate, read_history(campaign, as_run=True), _scenarios_of(gate))
+
+
+def _scenarios_of(gate: Gate) -> _Scenarios:
+    by_name = {series.name: series for series in gate.series}
+    return cache(lambda name: scenario_of(by_name[name]) if name in by_name else None)
 
 
 def _changes(
@@ -68,48 +70,9 @@ def _changes(
     local_series = () if gate.image else gate.series  # trials in pods read the image's files
     for series in local_series:
         recorded = identity_of([r for r in results if r.trial.series == series.name])
-        if recorded.settings and (scenarios := scenario_for(series.name)):
-            recorded = replace(recorded, settings={}) if _is_retired(series) else recorded
-            changed += trial_identity.changes_since(recorded, scenarios[0], ignore_waivers=ignore_waivers)
+        if recorded.settings and (scenario := scenario_for(series.name)):
+            changed += trial_identity.changes_since(recorded, scenario, ignore_waivers=ignore_waivers)
     return list(dict.fromkeys(changed))
-
-
-def with_retired_series(gate: Gate, stored: GateState) -> Gate:
-    """Add the series that have trials, but that changed waivers have split or joined since.
-
-    Their scenarios run again in the new series. The earlier trials stay, because their failures still count.
-    """
-    current = {series.name for series in gate.series}
-    started = {entry.attempt.trial.series for entry in stored.history.entries.values()}
-    retired = [
-        replace(
-            series,
-            times=0,
-            file=successors[0].file,
-            network=successors[0].network,
-            shares=successors[0].shares,
-            timelines={},
-        )
-        for series in stored.gate.series
-        if series.name in started - current and (successors := _successors(gate, series.name))
-    ]
-    return replace(gate, series=(*gate.series, *retired))
-
-
-def _is_retired(series: Series) -> bool:
-    return bool(series.role) and not series.timelines
-
-
-def _successors(gate: Gate, name: str) -> list[Series]:
-    """Return the series of this name, or else those that now run its scenarios."""
-    running = [series for series in gate.series if not _is_retired(series)]
-    if (same := [series for series in running if series.name == name]) or not gate.candidate:
-        return same
-    return [one for one in running if set(scenario_names([name])) & set(scenario_names([one.name]))]
-
-
-def _scenario_for(gate: Gate, name: str) -> list[Scenario]:
-    return list(filter(None, map(scenario_of, _successors(gate, name))))
 
 
 def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, again: str = "") -> None:
@@ -126,10 +89,7 @@ def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, again: str =
             f"restore them, or start again: {again}"
         )
     history, sources = read_history(path, as_run=True), sources_of(gate)
-    attempts, scenario_for = (
-        [entry.attempt for entry in history.entries.values()],
-        cache(partial(_scenario_for, gate)),
-    )
+    attempts, scenario_for = [entry.attempt for entry in history.entries.values()], _scenarios_of(gate)
     has_changed = waiver_changes.declared_in(history.waivers) != sources.waivers
     # Earlier releases recorded no waivers, and hashed the whole file, which then cannot have changed.
     is_amended = has_changed and first_sources(attempts) == sources.hashes()
@@ -156,13 +116,11 @@ def _amendment(
     """Return the record of changed waivers, with those that each earlier trial would now be given."""
     series = {}
     for name in dict.fromkeys(entry.attempt.trial.series for entry in history.entries.values()):
-        if not (sections := [WaiverSections.of(scenario.resolved) for scenario in scenario_for(name)]):
+        if not (scenario := scenario_for(name)):
             raise GateFolderError(
                 f"{path}: cannot resume, because the new waivers leave out {name}; start a new gate"
             )
-        first, *others = sections
-        added = [waiver for other in others for waiver in other.waive if waiver not in first.waive]
-        series[name] = replace(first, waive=[*first.waive, *added])
+        series[name] = WaiverSections.of(scenario.resolved)
     answer = evidence = ""
     with suppress(GateFolderError, manifest.ManifestError):
         answer = folder.read(path).answer

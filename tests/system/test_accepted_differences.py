@@ -13,11 +13,10 @@ SCENARIO = """seatrial: 2
 network: network.yaml
 limits: {lose_quorum: true}
 timeline:
-  - {restart: {signal: term}, measure: 3s, name: restart-previous}
-  - {upgrade: {to: last version}, measure: 3s, name: upgrade}
+  - {restart: {signal: term}, measure: 1s, name: restart-previous}
+  - {upgrade: {to: last version}, measure: 1s, name: upgrade}
 """
 GATE = "seatrial: 2\ngate: g\ncandidate: true\nscenarios: [{file: periods.yaml, times: 2}]\nlimits: {parallel: 2}\n"
-LINE = 'ERROR cannot open "$HOME" {{x}}: a, b] # c'
 
 
 class Project:
@@ -53,19 +52,19 @@ class Project:
 @pytest.mark.core
 def test_a_difference_refuses_until_its_line_is_pasted(tmp_path):
     project = Project(tmp_path)
-    refused = project.start([], [f"log={LINE.replace('$', '$$')}"])
+    refused = project.start(["echo"], [])  # the field 'echo' is gone
     assert refused.code == 1, str(refused)
     trials = set(project.folder.glob("trials/*"))
     launched = project.paste("to_accept", refused)
     assert (launched.code, set(project.folder.glob("trials/*"))) == (0, trials), str(launched)
     evidence = json.loads((project.folder / "evidence.json").read_text())
-    assert "error_line" in {one["difference"] for one in evidence["accepted"]}
+    assert "answer" in {one["difference"] for one in evidence["accepted"]}
     assert seatrial("verify", str(project.folder)).code == 0
 
 
 def test_a_failure_of_the_previous_version_does_not_refuse_its_fix(tmp_path):
     project = Project(tmp_path)
-    undecided = project.start(["log=panic: the index is damaged:restart"], [])
+    undecided = project.start(["halt:restart"], [])
     assert (undecided.code, project.data["invalid"]) == (3, ""), str(undecided)
     assert [one["steps"] for one in project.data["to_waive"]["waivers"]] == [["restart-previous"]]
     assert seatrial("verify", str(project.folder)).code == 0
@@ -76,7 +75,8 @@ def test_a_failure_of_the_previous_version_does_not_refuse_its_fix(tmp_path):
 def test_a_failure_that_both_versions_share_refuses_until_its_line_is_pasted(tmp_path):
     project = Project(tmp_path)
     (tmp_path / "periods.yaml").write_text(SCENARIO.partition("  -")[0] + "  - {pause: n1, for: 1s}\n")
-    defect = "log=panic: [$$x] the \"index\" {is} # damaged:restart"
+    (tmp_path / "gate.yaml").write_text(GATE.replace("times: 2", "times: 1"))
+    defect = 'log=panic: [$$x] the "index" {is} # damaged:restart'
     refused = project.start([defect], [defect, "prune=1000"])
     assert refused.code == 1, str(refused)
     launched = project.paste("to_waive", refused)

@@ -136,7 +136,7 @@ class SeriesFields(Values):
     trial: str | None = None
     """With ``candidate``, a label for entries that share their trials: their faults follow each other, each
     after the recovery from the last. Entries stay apart if they differ in more than their faults, such as a
-    waiver, or have a step name in common."""
+    waiver of their own, or have a step name in common."""
 
 
 def _parse_command(value: Any) -> Any:

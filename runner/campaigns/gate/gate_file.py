@@ -237,6 +237,8 @@ class _Reader:
     """Those of ``left_out`` that lack only a line in the network file, by cause."""
     base: Scenario | None = None
     """With ``candidate``, the network that the scenarios share."""
+    _waivers: dict[str, Any] = field(default_factory=dict)
+    """The ``waive`` of each scenario's network, as declared."""
     _spared: list[str] = field(default_factory=list)
     _invalid_networks: set[str] = field(default_factory=set)
     _bases: dict[str, Loaded] = field(default_factory=dict)
@@ -287,7 +289,8 @@ class _Reader:
         first, second = expanded[host], expanded[-1]
         if first is second or first.optional or second.optional:  # a host must not drop both for one
             return
-        if not (both := joined(first, second, self.scenarios)):
+        one, other = (self._waivers.get(name) for name in (scenario_names([first.name])[0], second.name))
+        if one != other or not (both := joined(first, second, self.scenarios)):
             return
         both = replace(both, host_needs=(*first.host_needs, *second.host_needs))
         if scenario := network_support.load_series(both, self._survey, allow_exec=self._allow_exec).scenario:
@@ -347,6 +350,7 @@ class _Reader:
             )
             return []
         self.base = self.base or base
+        self._waivers[series.name] = base.resolved["network"].get("waive")
         if self._fields.seatrial != 2 or content.get("seatrial") != 2:
             self._report.add(loc, "'candidate' needs 'seatrial: 2' in the gate and in its scenarios")
         elif Traits(base).last_versions != Traits(self.base).last_versions:

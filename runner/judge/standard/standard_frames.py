@@ -103,7 +103,8 @@ def standard_frames(
         return
     groups, check = groups_of(index, proofs), conditions(expectation)[0].predicate.name
     # The final stop belongs to no step. Its window needs the last samples, from after the recovery.
-    judges_final_stop = index.judged_until > index.closed and check == "no_crash"
+    has_final_stop = index.judged_until > index.closed and index.end_reason != "violated"
+    judges_final_stop = has_final_stop and check == "no_crash"
     waived_until = frame.closes - 2 * frame.sample_s if judges_final_stop else frame.closes
     if index.judged_until > index.observed_until and STANDARD[check].on_blocks:
         opens, closes = frame.closes, index.judged_until

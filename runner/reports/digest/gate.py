@@ -44,7 +44,8 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
     if obstacles := _obstacles(gate, failures):
-        return Digest(gate["answer"], gate["gate"], "no trial could be judged", [*obstacles, *_lines(gate)])
+        items = [*obstacles, *_lines(gate), *waiver_changes.advice_items(gate, [])]
+        return Digest(gate["answer"], gate["gate"], "no trial could be judged", items)
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
         items = _with_versions(items, gate)

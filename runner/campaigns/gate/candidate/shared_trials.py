@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
+from faults.fields import as_list
 from runner.campaigns.model import Series
 from runner.scenario.model import Scenario
 from runner.scenario.portable.raw_steps import UPGRADE
@@ -22,7 +24,8 @@ def scenario_names(series: Iterable[str]) -> list[str]:
 def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> Series | None:
     """Return a series with the faults of both in turn; None if more than their faults differs.
 
-    So a waiver or an expectation of one scenario never reaches the faults of the other.
+    So a waiver or an expectation of one scenario never reaches the faults of the other. Their networks must
+    declare the same waivers. Those never keep two series apart, so a resume may change them.
     """
     one, other = scenarios[first.name], scenarios[second.name]
     if _conditions(one) != _conditions(other) or first.times != second.times or one.explicit:
@@ -35,14 +38,26 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
         del faults[0]["at"]  # the chain has grown during the earlier faults
     if not faults or any("at" in step or "when" in step or UPGRADE in step for step in faults):
         return None
-    limits = {"limits.lose_quorum": "true"} if other.limits.lose_quorum else {}
+    sets = {"limits.lose_quorum": "true"} if other.limits.lose_quorum else {}
+    if _waivers(one) != _waivers(other):  # each has extended them to its own steps
+        waivers = [*map(_with_steps_of, _waivers(one), _waivers(other))]
+        sets["network.waive"] = json.dumps(waivers, ensure_ascii=False)
     return replace(
         first,
         name=f"{first.name}{SEPARATOR}{second.name}",
-        sets={**first.sets, **limits},
+        sets={**first.sets, **sets},
         caveats=(*first.caveats, *second.caveats),
         timelines={role: [*steps, *faults] for role, steps in first.timelines.items()},
     )
+
+
+def _waivers(scenario: Scenario) -> list[dict[str, Any]]:
+    return as_list(scenario.resolved["network"].get("waive") or [])
+
+
+def _with_steps_of(waiver: dict[str, Any], other: Mapping[str, Any]) -> dict[str, Any]:
+    steps = [step for one in (waiver, other) for step in as_list(one.get("steps", []))]
+    return waiver | {"steps": list(dict.fromkeys(steps))} if steps else waiver
 
 
 def _upgrades(scenario: Scenario) -> list[Any]:
@@ -52,4 +67,5 @@ def _upgrades(scenario: Scenario) -> list[Any]:
 def _conditions(scenario: Scenario) -> tuple[Any, ...]:
     own = ("name", "about", "timeline", "limits", RESOLVED)
     sections = {key: value for key, value in scenario.resolved.items() if key not in own}
+    sections["network"] = {**sections["network"], "waive": None}
     return sections, scenario.limits.model_copy(update={"lose_quorum": True}), _upgrades(scenario)

@@ -3,11 +3,13 @@
 import json
 import subprocess
 from pathlib import Path
+from textwrap import indent
 
 import pytest
 
 from runner.campaigns import scheduler
 from runner.campaigns.gate import state
+from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.gate.network_support import load_series
 from runner.campaigns.trials.sources import Sources
 from runner.campaigns.trials.trial_processes import ProcessExit
@@ -19,6 +21,7 @@ from runner.judge.judge import judge
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.records.run_directory import RunDirectory
+from runner.scenario.checks.waivers import waivers_of
 from tests.builders.simulated_engine import Clock, Driver, Hosts
 
 NETWORK = """driver: local
@@ -158,6 +161,32 @@ def test_a_launch_does_not_rest_on_a_waiver_that_was_removed_during_its_last_tri
     user.meanwhile = lambda: "b" in user.started and Path("n.yaml").write_text(NETWORK)
     assert (user.start(HALT_IN_B), user.started) == (1, ["a", "b", "b"])
     assert user.judged_again == {"b": ("held", "missing")}
+
+
+def test_a_trial_that_held_runs_again_without_its_waiver(user):
+    assert user.start("waive: {check: connected, steps: b, reason: r}\n") == 0
+    assert user.resume("") == (0, ["b"])
+
+
+def test_a_waiver_that_extends_to_further_steps_keeps_a_shared_trial(user):
+    Path("g.yaml").write_text(GATE.replace(".yaml", ".yaml, trial: t") + "candidate: true\n")
+    sequel = "}, {for: 2s, isolate: {pick: any 1, but: b}, name: b-others}]"
+    Path("b.yaml").write_text(SCENARIO.format("b").replace("}]", sequel))
+    Path("n.yaml").write_text(NETWORK + HALT_IN_B)
+    scenarios = read_gate(Path("g.yaml"), network=Path("n.yaml")).scenarios
+    assert [one.steps for one in waivers_of(scenarios["a+b"])] == [("b", "b-others")]
+    gate = Path("g.yaml").read_text()
+    Path("g.yaml").write_text(gate.replace("t}]", "t, set: {network.waive.steps: a}}]"))
+    assert [*read_gate(Path("g.yaml"), network=Path("n.yaml")).scenarios] == ["a", "b"]
+
+
+def test_the_waivers_of_a_network_inside_a_scenario_may_change(user):
+    Path("g.yaml").write_text(GATE.replace("{file: a.yaml}, ", ""))
+    scenario = f"{SCENARIO.format('b')}network:\n{indent(NETWORK, '  ')}"
+    user.halts = "b"
+    for more, code in (("", 1), (HALT_IN_B, 2), (f"  {HALT_IN_B}", 0)):
+        Path("b.yaml").write_text(scenario + more)
+        assert user("gate", user.folder if more else "g.yaml") == code
 
 
 def test_no_other_change_passes_with_a_waiver(user):

@@ -8,7 +8,7 @@ import pytest
 
 from runner.campaigns.gate.candidate.scope import standard_gate
 from runner.campaigns.gate.gate_file import read_gate
-from runner.campaigns.trials.previous_failures import precedes_upgrade, without_blame
+from runner.campaigns.trials.previous_failures import precedes_upgrade, steps_on_previous, without_blame
 from runner.records.blind_spots import Incident
 from runner.records.verdict import FaultVerdict, Interval
 from runner.scenario.checks.waivers import waivers_of
@@ -117,6 +117,15 @@ def test_only_a_failure_before_the_candidate_ran_is_blamed_on_the_previous_versi
         verdict = SimpleNamespace(faults=[FaultVerdict("upgrade", "upgrade", ("n1",), intervals)])
         assert precedes_upgrade(failed, verdict) == is_earlier
     scenarios = read(tmp_path).scenarios
-    excused = without_blame(failed, scenarios[PERIODS])
+    excused = without_blame(failed)
     assert (excused.outcome, excused.damage) == ("inconclusive", ())
-    assert without_blame(failed, scenarios[HALVES]) is failed
+    assert steps_on_previous(scenarios[PERIODS]) == ["restart-previous", "cut-previous"]
+    assert steps_on_previous(scenarios[HALVES]) == []
+
+
+@pytest.mark.parametrize(("nodes", "caveats"), [(NODES, 1), (OLD, 0)])
+def test_a_gate_without_a_candidate_says_that_it_compares_no_versions(tmp_path, nodes, caveats):
+    file = standard_gate().with_name("restart-all.yaml")
+    (tmp_path / "gate.yaml").write_text(f"seatrial: 2\ngate: g\nscenarios: [{{file: {file}}}]\n")
+    network = network_file(tmp_path, {"driver": "local", "observe": "cometbft", "nodes": nodes})
+    assert len(read_gate(tmp_path / "gate.yaml", network=network).gate.caveats) == caveats

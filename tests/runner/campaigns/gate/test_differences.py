@@ -213,6 +213,12 @@ def test_launch_says_why_nothing_was_compared(changes, results, reason):
     assert render_text(data, directory="X", width=200).count("nothing was compared") == 1
 
 
+def test_gate_without_periods_names_the_measures_that_it_lacks():
+    data = data_of(both(CPU)[1:], replace(GATE, series=SERIES[1:]))
+    lacking = {one["measure"] for one in data["comparisons"] if one["status"] == "not compared"}
+    assert (data["answer"], lacking) == ("launch", {"block_time", "finality_lag", "lost_peers"})
+
+
 def test_every_report_shows_each_comparison():
     added = replace(GONE, of="/status", what="added", text="'\x1b[2J|new' is new", refuses=False)
     results = both(BUSY, LEAK, added, Examined("log", problem="no log"), replace(SLOW, candidate=(1,)))
