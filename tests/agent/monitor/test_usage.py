@@ -138,7 +138,8 @@ class Readings:
 @lab_test
 def test_counters_continue_across_a_restart_and_writes_leave_out_the_log(lab, monitor, disk):
     (data := disk / "data").mkdir()
-    monitor.ask("nodes", nodes=[{**lab.described(0)[0], "data": str(data), "log": str(disk / "log")}])
+    own, _, shared = lab.described()
+    monitor.ask("nodes", nodes=[{**own, "data": str(data), "log": str(disk / "log")}, {**shared, "pids": []}])
     readings = Readings(monitor)
     for life in (1, 2):
         with open(disk / "log", "ab") as log, lab.inside(0, lambda log=log: Node(log)) as node:
@@ -150,6 +151,7 @@ def test_counters_continue_across_a_restart_and_writes_leave_out_the_log(lab, mo
         assert used.disk_written == pytest.approx(life * 512 * KIB, rel=0.25)
         assert readings.settle()["n0"] == used._replace(disk_usage=None), "a stopped node keeps its counters"
     assert readings["n1"] == Usage(bytes_sent=0), "no process, folder or log gives no value, rather than 0"
+    assert readings["n2"] == Usage(), "a shared namespace hides short connections"
 
 
 @contextlib.contextmanager

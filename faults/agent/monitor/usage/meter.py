@@ -126,8 +126,10 @@ class UsageMeter:
             size = self._sizes.get(node.name, folders.get(node.name))
             self._read_log(node, account)
             written = _disk_written(node, account, processes, size)
-            cpu_s = account.processes.cpu_s
-            latest[node.name] = Usage(cpu_s, sent.get(node.name), size.bytes, written, account.log_size)
+            cpu_s, bytes_sent = account.processes.cpu_s, sent.get(node.name)
+            if node.shared and not bytes_sent:  # all its connections may be too short for a socket table
+                bytes_sent = None
+            latest[node.name] = Usage(cpu_s, bytes_sent, size.bytes, written, account.log_size)
             if monotonic() >= slice_end:
                 yield None
                 slice_end = monotonic() + SLICE_S
