@@ -36,6 +36,8 @@ class NodeProgram:
     """The key in the group's ``versions``; empty for the initial program."""
     child: bool = False
     """Whether another process of the node started it."""
+    native: bool = False
+    """Whether it is the command's own executable, and neither a shell nor a script."""
 
 
 def of_command(
@@ -49,9 +51,10 @@ def of_command(
         return
     name = words[0]
     file = os.path.join(folder, name) if "/" in name else shutil.which(name, path=path) or name
-    for program in (file, executables.script_of(words[1:], folder)):
-        if program:
-            yield NodeProgram(group, os.path.normpath(program), program, version=version)
+    executable = NodeProgram(group, os.path.normpath(file), file, version=version)
+    yield replace(executable, native=not may_be_wrapper(executable))
+    if script := executables.script_of(words[1:], folder):
+        yield NodeProgram(group, os.path.normpath(script), script, version=version)
 
 
 def of_process(group: str, *pids: int) -> Iterator[NodeProgram]:
@@ -127,8 +130,5 @@ def _fingerprint(program: NodeProgram, hashes: dict[tuple[int, int], str]) -> di
         except OSError as error:
             reason = f"cannot read the executable: {error.strerror}"
     entry = {"group": program.group, "program": program.name, "sha256": sha256}
-    return entry | {
-        field: value
-        for field, value in (("version", program.version), ("why", reason), ("child", program.child))
-        if value
-    }
+    optional = {"version": program.version, "why": reason, "child": program.child, "native": program.native}
+    return entry | {field: value for field, value in optional.items() if value}

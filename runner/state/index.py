@@ -120,6 +120,8 @@ class JournalIndex(Timeline):
     """The forced stops that a waiver covers."""
     config_only: Container[tuple[str, str]] = ()
     """The (node, version) pairs in which the node runs its initial program with another configuration."""
+    executables: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    """(Group, version) → the hashes of the native programs that its commands start; "" is the initial one."""
     _version_due: dict[str, float] = field(default_factory=dict)
     sampled_processes: dict[str, ProcessSamples] = field(default_factory=dict)
     """The monitor process's samples of each node's processes, in time order."""
@@ -248,6 +250,13 @@ class JournalIndex(Timeline):
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._process_sample_times.setdefault(node.host, [])
+
+    def _programs(self, event: run.ProgramsEvent) -> None:
+        for row in event["programs"]:
+            if row.get("native") and row["sha256"]:
+                self.executables.setdefault((row["group"], row.get("version") or ""), set()).add(
+                    row["sha256"]
+                )
 
     def _steady(self, event: run.SteadyEvent) -> None:
         super()._steady(event)

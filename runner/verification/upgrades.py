@@ -218,7 +218,8 @@ def _self_reported_versions(
 
     A node may report "1.4.2" for the version that the scenario calls "new", so a different text alone proves
     nothing. It disproves the upgrade only if it is the name of another version in this run, or if the node
-    reported the same text before its restart. Nodes that report no version are skipped.
+    reported the same text before its restart and its executable is not known to differ. Nodes that report no
+    version are skipped.
 
     ``versions`` has each node's requested version, and ``upgraded`` the time from which it ran that version.
     The fault lasts from ``start`` to ``end``.
@@ -237,6 +238,8 @@ def _self_reported_versions(
         t, last_version = later_reports[-1]
         # The node was restarted for the upgrade, but reports the same version as before the fault.
         unchanged = bool(earlier_versions) and earlier_versions[-1] == last_version and upgraded_at > start
+        if unchanged and _has_own_executable(index, node, versions[node]):
+            continue  # as with a build from a branch
         if last_version != versions[node] and (last_version in known_versions or unchanged):
             text = f"{node} {'still reports' if unchanged else 'reports'} version {last_version}"
             subject = f"version that {node} reports"
@@ -253,6 +256,13 @@ def _self_reported_versions(
             at_s=end,
             agrees=True,
         )
+
+
+def _has_own_executable(index: JournalIndex, node: str, version: str) -> bool:
+    """Return whether a node's version starts another executable than its initial version does."""
+    group = next(one.group for one in index.nodes if one.name == node)
+    initial, own = (index.executables.get((group, name)) for name in ("", version))
+    return bool(initial and own and initial.isdisjoint(own))
 
 
 def _verify_rollback(

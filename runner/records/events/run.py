@@ -34,6 +34,7 @@ class Program(TypedDict):
     version: NotRequired[str | None]
     why: NotRequired[str]
     child: NotRequired[bool]
+    native: NotRequired[bool]
 
 
 class RunEvent(Stamped):

@@ -131,6 +131,22 @@ def test_only_a_change_of_configuration_may_leave_the_reported_version_unchanged
     assert verdict.faults[0].effective is config_only
 
 
+@pytest.mark.parametrize(
+    ("row", "is_effective"),
+    [
+        ({"sha256": "b", "native": True}, True),
+        ({"sha256": "a", "native": True}, False),
+        ({"sha256": "b"}, False),  # a script may still start the old program
+        ({"sha256": None, "native": True}, False),
+    ],
+)
+def test_another_executable_may_report_the_same_version(row, is_effective):
+    journal = started(started(upgraded(world=world_with_versions((0.0, "7.1"))), 10.3, "v2"), 20.4, "v1")
+    old = {"group": "nodes", "program": "old", "sha256": "a", "native": True}
+    journal.add("programs", 0.1, programs=[old, {"group": "nodes", "program": "new", "version": "v2", **row}])
+    assert fault(journal)[0].effective is is_effective
+
+
 def test_node_already_on_the_target_version_needs_no_restart():
     journal = started(upgraded(commanded=V2), 5.0, "v2")
     found, _ = fault(started(journal, 20.2, "v1"))
