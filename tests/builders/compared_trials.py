@@ -36,7 +36,7 @@ class Release:
 
 @dataclass
 class Trial:
-    """In periods, all nodes restart and are upgraded later. In halves, every other one is upgraded at once."""
+    """In periods, all nodes restart and are upgraded later. In halves, half of them are upgraded at once."""
 
     design: str
     candidate: Release = field(default_factory=Release)

@@ -26,6 +26,8 @@ LEVELS = {
     "threads": ("threads", 1.0, "thread_leak"),
 }
 """The same, with the measure of its growth."""
+PERIODS_FLOOR = {"log": 0.5}
+"""The excess that a change of the host's load commonly causes, because slow nodes log warnings."""
 LEADER = "leader"
 _UNSEEN = "Seatrial cannot measure it at these nodes"
 _NO_HALVES = "no trial ran both versions side by side"
@@ -71,7 +73,8 @@ def _rates(trial: ComparedTrial, readings: Readings, pair: Pair) -> Iterator[Out
             # The kernel counts whole pages of its cache, whose size grows with the files.
             yield Examined(measure, pair.of, problem=_NO_HALVES)
         else:
-            yield pair.figure(measure, partial(typical, fact, scale), _UNSEEN)
+            floor = PERIODS_FLOOR.get(measure, 0.0) if trial.design == "periods" else 0.0
+            yield pair.figure(measure, partial(typical, fact, scale), _UNSEEN, floor)
 
 
 def _levels(trial: ComparedTrial, readings: Readings, pair: Pair, *, has_leaks: bool) -> Iterator[Outcome]:

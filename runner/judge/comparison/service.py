@@ -21,6 +21,8 @@ MIN_TAIL_WRITES = 20
 """In each slice of a period."""
 TAIL, MIN_TAIL_COUNT = 0.02, 2
 """The tail is the slowest 2% of a slice's writes, and at least two."""
+MISSED_BLOCK = 1.25
+"""In block intervals, how much longer a write that waits for a block takes if it just misses one."""
 PERIODS_FLOOR = {"latency": 10.0, "tail_latency": 100.0}
 """The excess in ms that a change of the host's load between two periods commonly causes."""
 MIN_FAILURES = 4
@@ -92,7 +94,9 @@ def _tail_latency(load: WorkloadHistory, pair: Pair, blocks: Blocks, floor: floa
     share = 1 - max(TAIL, MIN_TAIL_COUNT / fewest)
     before, after = ([one.quantile_ms(share) or 1000 * load.timeout for one in slices] for slices in sides)
     noise = median(abs(one - median(before)) for one in before) * SIGMAS
-    return pair.figure_of("tail_latency", [median(before)], [median(after)], "", max(floor, noise))
+    missed_block_ms = min(1000 * MISSED_BLOCK * (blocks.interval_s or 0.0), median(before))
+    floor = max(floor, noise, missed_block_ms)
+    return pair.figure_of("tail_latency", [median(before)], [median(after)], "", floor)
 
 
 def _failed(load: WorkloadHistory, pair: Pair) -> Outcome:

@@ -142,8 +142,9 @@ def test_only_a_change_of_configuration_may_leave_the_reported_version_unchanged
 )
 def test_another_executable_may_report_the_same_version(row, is_effective):
     journal = started(started(upgraded(world=world_with_versions((0.0, "7.1"))), 10.3, "v2"), 20.4, "v1")
-    old = {"group": "nodes", "program": "old", "sha256": "a", "native": True}
-    journal.add("programs", 0.1, programs=[old, {"group": "nodes", "program": "new", "version": "v2", **row}])
+    old = {"group": "miners", "program": "old", "sha256": "a", "native": True}
+    new = {"group": "miners", "program": "new", "version": "v2", **row}
+    journal.add("programs", 0.1, programs=[old, new])
     assert fault(journal)[0].effective is is_effective
 
 

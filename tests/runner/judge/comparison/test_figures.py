@@ -57,6 +57,15 @@ def test_regression_is_one_difference_of_its_size(design, candidate, measure, si
         ),
         pytest.param(Trial("periods", Release(block_s=0.5, cores=0.1)), id="twice the blocks"),
         pytest.param(Trial("periods", Release(cores=0.006), Release(cores=0.002)), id="below the floor"),
+        pytest.param(Trial("periods", Release(log_rate=300), Release(log_rate=0)), id="a few warnings"),
+        pytest.param(
+            Trial(
+                "periods",
+                Release(latency_ms=lambda t: 2400 if t % 1 < 0.09 else 1400),
+                Release(latency_ms=lambda t: 1400),
+            ),
+            id="a few writes miss a block",
+        ),
         pytest.param(Trial("periods", Release(latency_ms=lambda t: 900 if 60 < t < 62 else 20)), id="pause"),
         pytest.param(Trial("periods", Release(lacks_a_link=True), Release(lacks_a_link=True)), id="shared"),
         pytest.param(Trial("periods", extra_cores=lambda t, node: 1.0 * (56 < t < 60)), id="one burst"),
