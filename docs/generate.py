@@ -170,6 +170,7 @@ def standard_check_details() -> str:
 def gates() -> str:
     """Build the page of the keys of a gate file."""
     from runner.campaigns.gate import gate_fields
+    from runner.records.comparison import FACTOR, MEASURES
     from runner.scenario.reference.docstrings import docstring
     from runner.scenario.reference.field_table import field_rows
 
@@ -186,7 +187,15 @@ def gates() -> str:
         for topic, model in models.items()
     )
     about = "The keys of a gate file. [Release gates](../ci.md) explains how to use one."
-    return "\n\n".join(["# Gate files", NOTE, about, *entries]).replace("(scenarios.md#", "(#") + "\n"
+    keys = "\n\n".join(["# Gate files", NOTE, about, *entries]).replace("(scenarios.md#", "(#")
+    rule = (
+        f"A measure [differs](../differences.md) if the candidate's value is {FACTOR} times the previous "
+        "version's, and exceeds it by the floor. A leak needs only the floor, and a quarter of the previous "
+        "version's growth. Each trial raises a floor to the noise that it measures."
+    )
+    rows = (f"| `{name}` | {one.title} | {one.floor:g} {one.unit} |" for name, one in MEASURES.items())
+    table = "\n".join(["| name in `accept` | measure | floor |", "|---|---|--:|", *rows])
+    return f"{keys}\n\n## Measures\n\n{rule}\n\n{table}\n"
 
 
 def observers() -> str:
