@@ -139,7 +139,7 @@ class GroupRounds:
         results = [result for result, _ in self._round.client.send(requests, 2.0)]
         block = Arguments(height, {})
         for call, result in zip(calls, results, strict=True):
-            _take(call, responses.read(call, result), block)
+            take_arguments(call, responses.read(call, result), block)
         text = "".join(result.get("body", "") for result in results).encode(errors="replace")
         finders = (KeyFinder(prefix, code) for prefix in self._round.prefixes for code in CODES)
         has_writes = any(next(finder.transactions(text), None) for finder in finders)
@@ -208,7 +208,7 @@ class GroupRounds:
             for node, response, took_s in _responses(call, nodes, results):
                 recording.add(node, arguments, response, took_s, is_candidate=node in self._round.candidate)
                 for block in blocks:
-                    _take(call, response, block)
+                    take_arguments(call, response, block)
             if contents := blocks[0].contents if call.needs else None:
                 recording.contents[arguments] = sorted(contents)
 
@@ -225,7 +225,8 @@ def _responses(
         yield node, parsed[key], took_s
 
 
-def _take(call: GroupCall, response: responses.Response, block: Arguments) -> None:
+def take_arguments(call: GroupCall, response: responses.Response, block: Arguments) -> None:
+    """Add the values that a call takes from its response to the arguments of a block."""
     if response.kind != "answer":
         return
     for name, path in call.call.take.items():

@@ -87,13 +87,13 @@ class _Comparison:
             return call.problem or ("no node replied" if call.first_round else "the run gave it no arguments")
         if all(reply.times < 2 for reply in call.candidate) and call.problem:
             return call.problem  # no difference counts unless it is repeated
-        if any(reply.document for reply in call.previous):
+        if any(reply.document for reply in call.previous) or self._is_expected_error(call.previous[-1]):
             return ""
-        outcome = call.previous[-1].outcome
-        is_served = call.previous[-1].kind == "error" and not any(
-            part in _UNSERVED for part in outcome.split(", ")
-        )
-        return "" if call.about == "missing" and is_served else f"both versions give {outcome}"
+        return f"both versions give {call.previous[-1].outcome}"
+
+    def _is_expected_error(self, reply: Reply) -> bool:
+        is_served = reply.kind == "error" and not any(part in _UNSERVED for part in reply.outcome.split(", "))
+        return self._call.about == "missing" and is_served
 
     def changes(self) -> Iterator[Change]:
         """Yield the changes. A field may have several."""
@@ -135,16 +135,14 @@ class _Comparison:
         )
         if not (self._side_by_side or has_control):
             self.blind_spot = self.blind_spot or "the previous version was asked about no block twice"
+        # A preset knows that its final data is kept, even if the young chain of the opening round had none.
+        is_kept = not self._expires and (has_control or (call.from_preset and call.about == "final"))
         for previous, candidate in self._pairs():
-            is_new = (
-                call.first_round[candidate[0].arguments] == candidate[0].round or not candidate[0].arguments
-            )
             is_simultaneous = previous[0].round == candidate[0].round
-            # Nodes of the same age prune alike, but one trial may meet the moment between two of them.
-            may_be_pruned = self._expires and not is_new
-            if is_simultaneous or (has_control and not self._expires):
+            if is_simultaneous or is_kept:
                 for change in self._outcomes(previous, candidate, same_data=True):
-                    yield replace(change, is_certain=False) if may_be_pruned else change
+                    # Nodes of the same age prune alike, but one trial may meet the moment between two.
+                    yield replace(change, is_certain=False) if self._expires else change
             old, new = ([reply for reply in own if reply.document] for own in (previous, candidate))
             if (is_simultaneous or has_value_control) and times_of(old) >= 2 and new:
                 yield from value_changes(call, noise, old, new)
@@ -189,10 +187,7 @@ class _Comparison:
         after = next(iter(changed.values()))
         if before.kind in ("closed", "silence") and after.document is None:
             return
-        is_served = before.kind == "error" and not any(
-            part in _UNSERVED for part in before.outcome.split(", ")
-        )
-        refuses = before.document is not None or (call.about == "missing" and is_served)
+        refuses = before.document is not None or self._is_expected_error(before)
         text = f"gives {after.outcome or 'an answer'} instead of {before.outcome or 'an answer'}"
         text += f" for {after.arguments}" if after.arguments else ""
         text += "" if is_unanimous else f" at {', '.join(sorted(changed))}"

@@ -183,6 +183,15 @@ def test_lost_old_state_shows_side_by_side_and_needs_another_trial():
     assert (change.of, change.refuses, change.is_certain) == ("balance", True, False)
 
 
+@pytest.mark.parametrize("from_preset", [True, False])
+def test_without_a_control_only_a_preset_vouches_for_old_data(from_preset):
+    young = at("block", without("", txs=[]), lambda query: query.height < 30)
+    trial = CallTrial("periods", lambda *one: young(*one) or at("tx", NOT_FOUND, is_old)(*one), young)
+    for event in trial.events:
+        event["from_preset"] = from_preset
+    assert found(trial) == ({("tx", "error", "")} if from_preset else set())
+
+
 def test_ignored_field_is_not_compared():
     calls = CALLS | {"tx": CALLS["tx"] | {"ignore": ["gas"]}}
     assert found(CallTrial("halves", DEFECTS["value"][0], calls=calls)) == set()
