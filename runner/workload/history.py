@@ -366,6 +366,8 @@ class WorkloadHistory:
     """Readers whose disk a fault wiped after blocks had been read there, and when."""
     run_has_finished: bool = False
     """Whether the whole journal has been processed."""
+    counted_until: float = field(default=inf, kw_only=True)
+    """Requests from this time on do not count yet, because a later fault decided their outcome."""
     missing: MissingWrites | None = None
     """The cached result of ``losses.missing``."""
     included: dict[float, Inclusion] = field(default_factory=dict)

@@ -7,7 +7,8 @@ average shows new failures late, so the hold counts from its first pass, and may
 
 A failure is known only up to the last failed request. From the deadline on, a failing average is therefore
 pending while the requests since the deadline pass, however few. With one workload, only the nodes at which
-requests fail or are slow are blamed.
+requests fail or are slow are blamed. A request that is in flight when the next fault begins, and not yet
+overdue, does not count against the time before that fault.
 
 With ``each``, the leader may change inside the averaged period, so each round of requests is paired with the
 baselines by itself. A single node's ``percentile`` restarts after an outage that filled the averaged period.
@@ -63,7 +64,16 @@ from runner.predicates.service.service_start import (
 from runner.predicates.service.usual_gaps import UsualGaps, block_wait_ms
 from runner.predicates.service.workload import MIN_REQUESTS, RECENT_S, WorkloadPredicate, in_percent, recent_s
 from runner.predicates.service.workload_coverage import CHECK_AGENT, sending_remedy, unacknowledged_remedy
-from runner.workload.history import Baseline, Stream, Tally, WorkloadHistory, tally
+from runner.workload.history import (
+    ACKNOWLEDGED,
+    UNKNOWN,
+    Baseline,
+    Stream,
+    Tally,
+    WorkloadHistory,
+    latency_ms,
+    tally,
+)
 
 LATE_S = 0.25
 """If the load generator was later than this, failures are not blamed on the network."""
@@ -73,6 +83,8 @@ MAX_BASELINE_S = 60.0
 """The longest baseline before the first fault."""
 FASTEST = 0.01
 """The fraction of responses that did not wait for a CPU, even on a busy host."""
+USUAL_TAIL = 0.99
+"""The quantile of the baseline's latency after which a request is overdue."""
 NOISE_MS = 10.0
 """An increase in latency that is always allowed."""
 _ROUNDING_TOLERANCE = 1e-9
@@ -175,6 +187,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         baseline = self._baseline(load, recipients, view)
         if isinstance(baseline, Gap):
             return self._examine_pool(load, recipients, baseline, view)
+        if view.phase == "after" and (cut_at := _interrupted_at(load, recipients, baseline, view)) < inf:
+            load = replace(load, counted_until=cut_at)
         examine = self._examine_each if self.each else self._examine_pool
         evidence = examine(load, recipients, baseline, view)
         if self.each and not self.allows_replicas:
@@ -522,10 +536,33 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
 
 def evaluation_time(load: WorkloadHistory, nodes: Iterable[str], view: View) -> float:
     """Return the time up to which these nodes' responses are recorded, or the workload's recent stop."""
-    now = min(view.now.t, load.known_until(nodes))
+    now = min(view.now.t, load.known_until(nodes), load.counted_until)
     if load.run_has_finished and now > load.stopped:
         return max(load.stopped, now - SILENT_S)
     return now
+
+
+def _interrupted_at(load: WorkloadHistory, nodes: Iterable[str], baseline: Baseline, view: View) -> float:
+    """Return when the first request was due that the next fault may have failed or delayed; else inf.
+
+    Such a request was not yet overdue when that fault began, so it says nothing about the time before.
+    """
+    usual_ms = baseline.requests.quantile_ms(USUAL_TAIL) or 0.0
+    now = view.now.t
+    fault_at = min((start for start, _ in view.memory.loads.faults.values() if start > now), default=inf)
+    since = fault_at - usual_ms / 1000
+    if since >= now:
+        return inf
+    return min(
+        (
+            stream.due(number)
+            for stream in (load.streams[node] for node in nodes)
+            for number in range(stream.from_(since), min(stream.from_(now), len(stream.outcomes)))
+            if (code := stream.outcomes[number]) == UNKNOWN
+            or (code >= ACKNOWLEDGED and latency_ms(code) > usual_ms)
+        ),
+        default=inf,
+    )
 
 
 def _counted_since(load: WorkloadHistory, view: View) -> float:

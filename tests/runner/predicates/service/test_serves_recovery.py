@@ -218,3 +218,24 @@ def test_the_window_stays_open_until_a_restarted_node_has_had_enough_requests():
 def test_a_failure_at_the_only_target_blames_no_other_node():
     found = recovery(outage_until(99), rate=30.0, that={"serves": {"of": "n2"}})
     assert {node: own.verdict for node, own in found.nodes.items()} == {"n2": "violated"}
+
+
+@pytest.mark.parametrize(
+    ("failure", "lead_s", "verdict"),
+    [
+        (FAILURES["timeout"], 7.0, "held"),
+        (("ok", 40_000.0), 7.0, "held"),
+        (FAILURES["timeout"], 14.0, "violated"),
+        (FAILURES["refused"], 7.0, "violated"),
+    ],
+)
+def test_requests_in_flight_at_the_next_fault_are_no_relapse(failure, lead_s, verdict):
+    """A write usually takes 7 s. Those that are due from ``lead_s`` before the second split on fail."""
+    sides = [NODES[:1], NODES[1:]]
+    journal = Journal(World(list(NODES)), until=120.0).split(25, 26, sides).split(60, 70, sides, name="next")
+    load = Load(list(NODES), until=118.0, rate=6.0, timeout=45.0)
+    load.answer = lambda node, due: failure if 60 - lead_s < due < 70 else ("ok", 7000.0)
+    load.write(journal)
+    expectation = expect("after", "serves", of="split", within="40s", hold="5s")
+    [result] = judge(scenario(expectation, steps=("split", "next")), journal.events()).expectations
+    assert result.verdict == verdict, result.reason
