@@ -61,17 +61,22 @@ def _noise(window: Window, track: Track) -> Spans:
     samples = track.all_results
     if track.steady_failures and failing_fraction(samples) <= 2 * track.steady_failures:
         return ALWAYS
-    # Nodes are not polled at the same instant, so one of them can seem to be one block further behind.
     skews = Spans(
         (one.t, one.t)
         for one, *more in runs(samples, lambda sample: sample.answer is Answer.VIOLATED)
-        if not more and one.finding.unit in ("heights", "lag") and one.finding.distance == 1
+        if not more and _is_block_in_flight(one.finding)
     )
     # That does not explain a missing block.
     for member in window.member_tracks if track is window.joint_track else [track]:
         if skews and any(check.required_rise() for check in predicates(member.that)):
             skews -= _failed(member.all_results).grow(EPSILON, EPSILON)
     return skews
+
+
+def _is_block_in_flight(finding: Finding) -> bool:
+    """Nodes are not polled at the same instant, so one can still lack a block, or have its rival as head."""
+    is_one_behind = finding.unit in ("heights", "lag") and finding.distance == 1
+    return is_one_behind or {(cause.kind, cause.fact) for cause in finding.causes} == {("fork", "head")}
 
 
 def failing_fraction(samples: Sequence[SampleResult]) -> float:

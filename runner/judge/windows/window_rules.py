@@ -21,8 +21,9 @@ the next is not overdue when the window closes or another fault begins. After tw
 third is overdue. If it ends first, and the second came after the deadline, the result is unknown. The same
 rule makes recurring brief silences violate ``up`` in ``during`` and ``always``, unless it has ``tolerate``.
 
-Two kinds of polling noise do not count: a single sample in which a node is one block too far behind, and
-failures at up to twice the rate that the condition had from the steady state's hold to the first fault.
+Two kinds of polling noise do not count: a single sample in which a node is one block too far behind or has
+a rival head, and failures at up to twice the rate that the condition had from the steady state's hold to the
+first fault.
 """
 
 from __future__ import annotations

@@ -50,12 +50,12 @@ class Disagreement:
     hashes: Mapping[str, str] = field(default_factory=dict)
     """Each node's hash at ``fork``."""
 
-    def causes(self) -> tuple[Cause, ...]:
+    def causes(self, fact: str) -> tuple[Cause, ...]:
         """Return the fork with its sides and the lagging nodes, if there is a fork."""
         if self.fork is None:
             return ()
         seen = sides_at(self.fork, {node: (digest,) for node, digest in self.hashes.items()})
-        return (Cause(kind="fork", height=self.fork, seen=(*seen, *observations(self.behind))),)
+        return (Cause(fact=fact, kind="fork", height=self.fork, seen=(*seen, *observations(self.behind))),)
 
 
 @dataclass(frozen=True)

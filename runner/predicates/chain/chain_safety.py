@@ -116,7 +116,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
             remedy=_comparison_remedy(view, self.fact) if all_have_values else "",
             distance=disagreement.distance,
             unit=disagreement.unit,
-            causes=disagreement.causes(),
+            causes=disagreement.causes(self.fact),
         )
         return relations.about_targets(evidence, judged)
 

@@ -545,6 +545,18 @@ def test_injected_clock_skew_does_not_mark_responses_as_stale():
     assert by["always"].verdict == "held", by
 
 
+@pytest.mark.parametrize(("samples", "verdict"), [(1, "held"), (3, "violated")])
+def test_rival_heads_in_single_samples_do_not_add_up(samples, verdict):
+    def facts(t, n):
+        height = int(t / 2)
+        is_rival = n == "n1" and t > 24 and t % 6 < 0.5 * samples
+        return {"head": [height, f"{'r' if is_rival else 'b'}{height}"]}
+
+    journal = Journal(World(list(N), facts), until=60).split(10, 20, SIDES)
+    _, by = run(journal, expect("after", {"agree": {"fact": "head"}}, of="split", within="30s"))
+    assert by["after split"].verdict == verdict, by
+
+
 def test_one_stale_response_does_not_mark_later_responses_as_stale():
     def facts(t, n):
         return chain(t) | {"clock_error": -30.0 if n == "n1" and 9.9 <= t < 10.4 else 0.0}
