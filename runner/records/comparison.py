@@ -30,6 +30,8 @@ class Measure:
     """Smaller values count as this in a ratio. None if the measure is usually 0, and judged by its excess."""
     is_local: bool = False
     """Whether it depends on the node alone, so that nodes side by side show it better than periods do."""
+    is_erratic: bool = False
+    """Whether chance can multiply it, as when a starting node misses an election. Then its best counts."""
 
 
 MEASURES: Mapping[str, Measure] = {
@@ -47,7 +49,7 @@ MEASURES: Mapping[str, Measure] = {
     "memory": Measure("cost", "memory", "MB", 10, 1, is_local=True),
     "open_files": Measure("cost", "open files", "files", 12, 1, is_local=True),
     "threads": Measure("cost", "threads", "threads", 10, 1, is_local=True),
-    "restart_time": Measure("cost", "restart time", "s", 2, 0.5, is_local=True),
+    "restart_time": Measure("cost", "restart time", "s", 2, 0.5, is_local=True, is_erratic=True),
     "memory_leak": Measure("leak", "memory growth", "MB/min", 3, is_local=True),
     "file_leak": Measure("leak", "growth of open files", "files/min", 4, is_local=True),
     "thread_leak": Measure("leak", "growth of threads", "threads/min", 5, is_local=True),

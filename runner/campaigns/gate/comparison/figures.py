@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from statistics import median
 from typing import NamedTuple
 
@@ -32,6 +33,7 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
     """Return what the readings of one measure and group show. ``trials`` counts those of each design."""
     name, of = readings[0].figure.measure, readings[0].figure.of
     measure = MEASURES[name]
+    readings = _best_of_all(readings) if measure.is_erratic else readings
     votes: dict[Design, list[Vote]] = {}
     for reading in readings:
         votes.setdefault(reading.design, []).append(vote(reading))
@@ -66,6 +68,16 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
         trials=tuple(dict.fromkeys(one.run for one in readings)),
         repeat=repeat,
     )
+
+
+def _best_of_all(readings: Sequence[Reading]) -> list[Reading]:
+    """Give each reading the best value that each version had at any node in any trial."""
+    previous = [value for one in readings for value in one.figure.previous]
+    candidate = min(value for one in readings for value in one.figure.candidate)
+    overlaps = candidate < max(previous) + readings[0].figure.floor
+    best = {"previous": (min(previous),), "candidate": (candidate,)}
+    doubt = {"doubt": "the previous version was sometimes as slow"} if overlaps else {}
+    return [one._replace(figure=replace(one.figure, **best, **doubt)) for one in readings]
 
 
 def vote(reading: Reading) -> Vote:

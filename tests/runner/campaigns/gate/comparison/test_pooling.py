@@ -23,6 +23,21 @@ def figure(measure):
 
 
 @pytest.mark.parametrize(
+    ("starts", "status"),
+    [
+        # Recorded from etcd, whose members wait for 7 s if their first proposal precedes the election.
+        ([((7.3, 0.5), (7.5, 7.3, 7.2)), ((0.5, 0.6, 7.7), (7.6, 7.4, 0.7))], "same"),
+        ([((7.3, 0.5), (7.5, 7.3, 7.2))] * 2, "suspected"),
+        ([((7.3, 0.5), (5.5, 12.3, 5.6))] * 3, "different"),
+        ([((0.6, 0.5), (5.5, 5.6))] * 2, "different"),
+    ],
+)
+def test_restarts_are_compared_by_the_fastest(starts, status):
+    found = pool(trials("", starts, lambda pair: {"figures": (Figure("restart_time", "", *pair, floor=2),)}))
+    assert [one.status for one in found] == [status]
+
+
+@pytest.mark.parametrize(
     ("periods", "halves", "status", "repeat"),
     [
         ("-", "-", "same", None),
