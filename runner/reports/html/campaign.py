@@ -78,6 +78,7 @@ def _version_plots(gate: Mapping[str, Any], charts: Mapping[str, Any]) -> list[d
         {
             "name": _trial_label(trial["series"], str(trial["number"]), trial),
             "page": quote(f"trials/{trial['run']}/{FILE}"),
+            "verdict": trial["verdict"],
             "plot": charts[trial["run"]],
             "is_first": first[trial["series"]] is trial,
         }
