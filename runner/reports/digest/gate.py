@@ -100,9 +100,9 @@ def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     if gate["answer"] == "launch":  # its reasons repeat the comparison
         shown = {item.text for item in compared}
         return [*passed, *(item for item in items if item.mark is not Mark.PASSED and item.text not in shown)]
-    items += comparisons.finding_items(gate)
-    refusals = [item for item in items if item.mark is Mark.FAILED]
-    others = [item for item in items if item.mark not in (Mark.FAILED, Mark.PASSED)]
+    findings = comparisons.finding_items(gate)
+    refusals = [item for item in (*items, *findings) if item.mark is Mark.FAILED]
+    others = [item for item in (*findings, *items) if item.mark not in (Mark.FAILED, Mark.PASSED)]
     if gate["answer"] == "do not launch":  # a defect from before the faults may be the cause
         refusals += (Item(Mark.WARNING, text) for text in _missing_checks(gate))
     notes = [*candidate.regression_items(gate), *candidate.skip_items(gate)]
