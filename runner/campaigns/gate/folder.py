@@ -14,7 +14,7 @@ Besides the definition, the decision and the trials, ``gate.json`` has these key
 - ``comparisons``: see ``Comparison``. The ``waiver`` of each is the one that accepts it, or that would.
 - ``unused_waivers``: each ``waiver`` of ``accept`` that accepted nothing, with the ``cause``.
 - ``to_accept``: the ``lines`` that accept the differences, and the ``command`` that then decides again.
-- ``to_waive``: the same for the failures that the previous version shares, with their ``waivers`` as data.
+- ``to_waive``: the same for the failures of the previous version, with their ``waivers`` as data.
 - ``waiver_changes``: each change of the network's waivers: those ``added`` and ``removed``, the trials that
   it came ``after``, and the decision and the hash of the manifest that it ``supersedes``.
 - ``judged_again``: what each trial that those changes concern ``was`` and ``is``. A ``missing`` trial cannot

@@ -15,7 +15,7 @@ from runner.reports.digest.waiver_changes import WAIVE, flow_mapping
 
 @dataclass(frozen=True)
 class WaiverState:
-    """``shared`` has the waivers for the failures that the previous version shares."""
+    """``shared`` has the waivers for the failures of the previous version."""
 
     changes: Sequence[Mapping[str, Any]] = ()
     judged_again: Sequence[Mapping[str, Any]] = ()

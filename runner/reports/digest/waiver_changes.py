@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from faults.name_lists import abbreviate
 from runner.records.pasted_lines import scalar
 from runner.reports.digest.model import Detail, Item, Mark, Record
 from runner.reports.formatting import count
@@ -23,17 +22,13 @@ def flow_mapping(value: Any) -> str:
 
 
 def change_items(gate: Record) -> Iterator[Item]:
-    """Say which waivers were added or removed after which trials, and what became of those trials."""
-    for change in gate.get("waiver_changes", ()):
-        details = [
-            Detail(verb, [f"{one['key']}: {flow_mapping(one['waiver'])}" for one in change[verb]])
-            for verb in ("added", "removed")
-            if change[verb]
-        ]
-        if details and (trials := [one["trial"] for one in change["after"]]):
-            earlier = change["supersedes"]["answer"]
-            text = f"the waivers changed after {count(len(trials), 'trial')} ({abbreviate(trials, 3)})"
-            yield Item(Mark.NOTE, text + (f"; this supersedes '{earlier}'" if earlier else ""), details)
+    """Say when the waivers last changed, and what became of the earlier trials. Other items list them."""
+    for change in gate.get("waiver_changes", ())[-1:]:
+        removed = [f"{one['key']}: {flow_mapping(one['waiver'])}" for one in change["removed"]]
+        text = f"the waivers changed after {count(len(change['after']), 'trial')}"
+        if earlier := change["supersedes"]["answer"]:
+            text += f"; this supersedes '{earlier}'"
+        yield Item(Mark.NOTE, text, [Detail("removed", removed)] if removed else [])
     for one in gate.get("judged_again", ()):
         if one["was"] != one["is"]:
             now = f"does not count, because {one['reason']}" if one["is"] == "missing" else f"is {one['is']}"
