@@ -141,7 +141,9 @@ def _proposals(failure: _Failure, scenario: Scenario) -> Iterator[Entry]:
     if failure.check == "no_crash" and (text := _constant_part(failure.line, scenario)):
         yield waiver(line=text)
     all_steps = [step.name for step in scenario.timeline]
-    for steps in ([failure.step], failure.possible_steps, all_steps):
+    # Damage without a date may be from before the upgrade, which the trial's repeat will show.
+    likely = [failure.step] if failure.step else steps_on_previous(scenario)
+    for steps in (likely, failure.possible_steps, all_steps):
         if steps and set(steps) <= set(all_steps):
             yield waiver(**fact, steps=list(steps), **nodes)
     if failure.check == "no_crash":  # in the final stop, which belongs to no step

@@ -21,6 +21,7 @@ from runner.campaigns.trials.symptoms import failures_in
 from runner.networks.drivers import nodes_of
 from runner.records.blind_spots import Incident
 from runner.records.cause import Cause
+from runner.records.comparison import TrialComparison
 from runner.records.standard_checks import NotChecked
 from runner.records.stops import StopVerdict
 from runner.records.verdict import FaultVerdict, Interval
@@ -30,6 +31,7 @@ from runner.scenario.checks.standard_checks import standard_checks
 from runner.scenario.portable.needs import F_IS_ZERO_IF_EQUAL
 from tests.runner.campaigns.builders import gate, results
 from tests.runner.campaigns.gate.planned_faults import NODES, OPERATIONS, occurrences
+from tests.runner.campaigns.gate.test_differences import CPU
 
 pytestmark = pytest.mark.long
 
@@ -149,13 +151,16 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
     assert early_end(loaded.gate, loaded.gate.series[0], GateTrial("s", 1), whole=True) == "violated"
     assert loaded.gate.auto_jobs
 
-    trials = [one for series in loaded.gate.series for one in results(series.name, "+")]
+    trials = [
+        replace(one, comparison=series.compares and TrialComparison(series.compares, "old", "new", (CPU,)))
+        for series in loaded.gate.series
+        for one in results(series.name, "+" * series.times)
+    ]
     data = folder.to_json(loaded.gate, decide(loaded.gate, trials), trials, is_over=True)
     text = render_text(data, directory="runs")
     assert data["answer"] == "launch"
-    assert [one["name"] for one in data["series"] if one["role"] == "mixed"] == [
-        "mixed-crash+mixed-partition"
-    ]
+    mixed = [one["name"] for one in data["series"] if one["role"] == "mixed"]
+    assert mixed == ["compare-halves", "mixed-crash+mixed-partition"]
     assert all(name in text for name in standard_scenarios())
     assert text.count("\n") < 24
     assert folder.gate_of(json.loads(json.dumps(data))).candidate == loaded.gate.candidate
