@@ -6,10 +6,9 @@ import base64
 import os
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any, get_args
+from typing import Any
 from urllib.parse import quote
 
-from runner.records.comparison import Status
 from runner.reports import gate as gates
 from runner.reports import plot, quantity_table, trials_table
 from runner.reports.digest import comparisons
@@ -23,6 +22,7 @@ from runner.reports.plot_cdf import plot_cdf
 from runner.reports.quantities import Metric, select
 
 _TONES = {"launch": "held", "do not launch": "violated", "cannot tell": "inconclusive"}
+_STATUS_ORDER = ("different", "suspected", "accepted", "same", "listed", "not compared")
 Times = dict[tuple[float, str], list[str]]
 
 
@@ -57,7 +57,7 @@ def render_gate_report(
         spreads=rows,
         recovery_ticks=ticks,
         comparison_heading=comparisons.TABLE_HEADING,
-        comparisons=sorted(comparisons.table_rows(gate), key=lambda row: get_args(Status).index(row[1])),
+        comparisons=sorted(comparisons.table_rows(gate), key=lambda row: _STATUS_ORDER.index(row[1])),
         version_plots=_version_plots(gate, charts or {}),
         plots=[],
         tables={},
