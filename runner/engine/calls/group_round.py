@@ -117,7 +117,7 @@ class GroupRounds:
         while True:
             final = self._finality.final(self._facts())
             for height in range(final, max(final - SEARCHED_BLOCKS, highest_old), -1):
-                if sum(has_writes for has_writes, _ in scores.values()) >= NEW_BLOCKS:
+                if self._reads_blocks and sum(has_writes for has_writes, _ in scores.values()) >= NEW_BLOCKS:
                     break
                 if height not in scores and time.monotonic() < self._deadline - ROUND_S / 2:
                     scores[height] = self._score(height)

@@ -72,10 +72,11 @@ calls:
   /tx_search (hash): {http: '/tx_search?query="tx.hash=%27$arg.tx%27"'}
   /tx_search (height): {http: '/tx_search?query="tx.height=$height"&prove=true&per_page=5&order_by="asc"'}
   /tx_search (event): {http: '/tx_search?query="app.key=%27$key%27"'}
+  # These end at a block with a transaction, so that no result is empty by chance.
   /tx_search (range):
-    http: /tx_search?query="tx.height%3E=$arg.from%20AND%20tx.height%3C=$height"&order_by="desc"
+    http: /tx_search?query="tx.height%3E=$arg.from%20AND%20tx.height%3C=$arg.tx_height"&order_by="desc"
   /tx_search (page):
-    http: /tx_search?query="tx.height%3E$arg.from%20AND%20tx.height%3C=$height"&page=2&per_page=1&order_by="asc"
+    http: /tx_search?query="tx.height%3E$arg.from%20AND%20tx.height%3C=$arg.tx_height"&page=2&per_page=1&order_by="asc"
   /block_search (height): {http: '/block_search?query="block.height=$height"'}
   /block_search (range):
     http: /block_search?query="block.height%3E$arg.from%20AND%20block.height%3C=$height"&per_page=2&order_by="desc"

@@ -192,6 +192,14 @@ def test_without_a_control_only_a_preset_vouches_for_old_data(from_preset):
     assert found(trial) == ({("tx", "error", "")} if from_preset else set())
 
 
+def test_without_a_workload_an_earlier_block_with_a_transaction_is_chosen():
+    sparse = at("block", without("", txs=[]), lambda query: query.height != 9)
+    trial = CallTrial("periods", sparse, sparse)
+    assert {
+        one["arguments"] for event in trial.events if event["call"] == "tx" for one in event["replies"]
+    } == {"tx 9"}
+
+
 def test_ignored_field_is_not_compared():
     calls = CALLS | {"tx": CALLS["tx"] | {"ignore": ["gas"]}}
     assert found(CallTrial("halves", DEFECTS["value"][0], calls=calls)) == set()
