@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from statistics import median
 
@@ -48,6 +49,9 @@ def costs(trial: ComparedTrial, readings: Readings) -> Iterator[Outcome]:
         if followers.previous.nodes and followers.candidate.nodes:
             yield from _rates(trial, readings, followers)
             yield from _levels(trial, readings, followers, has_leaks=is_single or trial.design == "halves")
+        elif followers.candidate.nodes and trial.design == "halves":
+            # Of three nodes, the only previous one may lead. It holds no less than a follower would.
+            yield from _levels(trial, readings, replace(followers, previous=group.previous), has_leaks=True)
         if group.previous.periods[0].step:
             yield group.figure("restart_time", partial(_start_s, trial), "no start was seen")
         else:

@@ -79,6 +79,11 @@ def test_harmless_behaviour_raises_no_suspicion(trial):
     assert not raised(trial)
 
 
+def test_leak_shows_if_the_only_previous_node_leads():
+    leaking = Release(memory_mb=lambda age: 50 + age / 10)
+    assert raised(Trial("halves", leaking, count=3, leader=lambda t: "n2")).keys() == {("memory_leak", "")}
+
+
 def test_leader_is_compared_with_leader():
     def leader(t):
         return "n1" if t < UPGRADE_AT else "n2"
