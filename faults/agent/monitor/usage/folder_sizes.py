@@ -19,8 +19,11 @@ from faults.agent.kernel.syscalls import is_in_memory
 from faults.agent.logs.container_logs import resolve_symlinks
 from faults.agent.monitor.usage.container_folders import Identity, container_folders
 
-LOAD = 0.008
-"""The fraction of a core that measuring may take. Larger folders are measured less often."""
+MAX_LOAD, MIN_LOAD, LOAD_PER_NODE = 0.01, 0.003, 0.00007
+"""The fraction of a core that measuring may take. Larger folders are measured less often.
+
+It falls with each node, by about what reading the node's other facts takes.
+"""
 MAX_WALK_S = 1.0
 """The CPU time after which a folder counts as too large to measure."""
 MAX_AGE_S = 15.0
@@ -105,9 +108,10 @@ class FolderSizes:
         if self._thread and self._thread.is_alive():
             return
         now, due = time.monotonic(), {}
+        load = max(MIN_LOAD, MAX_LOAD - LOAD_PER_NODE * len(folders))
         for node, own in folders.items():
             last = self._results.get(node)
-            if last is None or last.of != own or now >= last.at + last.cost_s * len(folders) / LOAD:
+            if last is None or last.of != own or now >= last.at + last.cost_s * len(folders) / load:
                 due[node] = own
         if due:
             self._thread = threading.Thread(target=self._measure, args=(due,), daemon=True)

@@ -20,7 +20,7 @@ from faults.agent.protocol.reply import Refused
 from faults.agent.worker.event_loop import SLICE_S, Task
 from faults.agent.worker.node_registry import WatchedNode, WatchedNodes
 
-_SEARCH_LOAD = 0.002
+_SEARCH_LOAD = 0.001
 """The fraction of a core that looking for UDP sockets may take."""
 _HEADER_BYTES = {4: 28, 6: 48}
 
