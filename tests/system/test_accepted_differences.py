@@ -49,7 +49,6 @@ class Project:
         return seatrial("gate", str(self.folder), within_s=120)
 
 
-@pytest.mark.core
 def test_a_difference_refuses_until_its_line_is_pasted(tmp_path):
     project = Project(tmp_path)
     refused = project.start(["echo"], [])  # the field 'echo' is gone

@@ -97,3 +97,12 @@ def test_a_crash_in_the_final_stop_is_not_put_down_to_a_version_whose_crash_was_
     events = sorted([*with_final_stop(code=-6), *upgrade.extra], key=lambda event: event["t"])
     failures = [one for one in judge(scenario, events).expectations if one.verdict == "violated"]
     assert [one.node_versions for one in failures] == [{"n1": "new"}]
+
+
+def test_a_waived_step_lasts_to_the_end_of_a_run_that_a_violation_ended():
+    *events, end = events_until(OVER, lambda t, node: chain(t), "violated")
+    crash = {"t": OVER + 0.5, "event": "exited", "node": "n1", "pid": 7, "code": 2, "expected": False}
+    events += [crash, {**end, "t": OVER + 1, "over": OVER + 1}]
+    waiver = {"check": "no_crash", "steps": "split", "reason": "known"}
+    assert judge(load(SCENARIO).scenario, events).verdict == "violated"
+    assert judge(load(SCENARIO | {"waive": waiver}).scenario, events).verdict != "violated"
