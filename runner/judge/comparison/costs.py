@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import partial
 from statistics import median
@@ -11,7 +11,7 @@ from runner.judge.comparison.pace import blocks_of
 from runner.judge.comparison.readings import Readings, rate, values
 from runner.judge.comparison.sides import Outcome, Pair, Side, groups
 from runner.judge.comparison.trial import ComparedTrial
-from runner.records.comparison import MEASURES, Examined, Figure
+from runner.records.comparison import FACTOR, MEASURES, Examined, Figure
 
 RATES = {
     "cpu": ("cpu_time", 100.0),
@@ -44,10 +44,12 @@ def costs(trial: ComparedTrial, readings: Readings) -> Iterator[Outcome]:
         is_single = len(group.previous.nodes) == 1 and trial.design == "periods"
         if is_single:
             followers = group
-        elif trial.design == "periods" and leaders.previous.nodes and leaders.candidate.nodes:
-            yield from (one for one in _rates(trial, readings, leaders) if isinstance(one, Figure))
+        has_leaders = not is_single and leaders.previous.nodes and leaders.candidate.nodes
         if followers.previous.nodes and followers.candidate.nodes:
-            yield from _rates(trial, readings, followers)
+            rates = _rates(trial, readings, followers)
+            if has_leaders and trial.design == "periods":
+                rates = _without_catching_up(rates, _rates(trial, readings, leaders))
+            yield from rates
             yield from _levels(trial, readings, followers, has_leaks=is_single or trial.design == "halves")
         elif followers.candidate.nodes and trial.design == "halves":
             # Of three nodes, the only previous one may lead. It holds no less than a follower would.
@@ -79,6 +81,20 @@ def _rates(trial: ComparedTrial, readings: Readings, pair: Pair) -> Iterator[Out
         else:
             floor = PERIODS_FLOOR.get(measure, 0.0) if trial.design == "periods" else 0.0
             yield pair.figure(measure, partial(typical, fact, scale), _UNSEEN, floor)
+
+
+def _without_catching_up(followers: Iterable[Outcome], leader: Iterable[Outcome]) -> Iterator[Outcome]:
+    """Yield both, allowing for a follower that was cut off: it and its leader may be busy for a long time."""
+    for own, led in zip(followers, leader, strict=True):
+        if not isinstance(own, Figure):
+            yield own
+            continue
+        sides = own.previous, own.candidate
+        previous, candidate = ((*sorted(values)[: max(1, len(values) - 1)],) for values in sides)
+        yield replace(own, previous=previous, candidate=candidate)
+        if isinstance(led, Figure):
+            spread = max(max(values) - min(values) for values in sides)
+            yield replace(led, floor=max(led.floor, FACTOR * spread))
 
 
 def _levels(trial: ComparedTrial, readings: Readings, pair: Pair, *, has_leaks: bool) -> Iterator[Outcome]:

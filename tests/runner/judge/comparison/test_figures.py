@@ -70,6 +70,15 @@ def test_regression_is_one_difference_of_its_size(design, candidate, measure, si
         pytest.param(Trial("periods", Release(lacks_a_link=True), Release(lacks_a_link=True)), id="shared"),
         pytest.param(Trial("periods", extra_cores=lambda t, node: 1.0 * (56 < t < 60)), id="one burst"),
         pytest.param(
+            Trial(
+                "periods",
+                count=3,
+                leader=lambda t: "n1",
+                extra_cores=lambda t, n: (t > UPGRADE_AT) * (n != "n3"),
+            ),
+            id="a follower catches up",
+        ),
+        pytest.param(
             Trial("halves", count=3, leader=lambda t: "n2", swapped=True, extra_cores=lambda t, n: n == "n2"),
             id="leader",
         ),
