@@ -134,6 +134,8 @@ class Comparison:
     """Candidate ÷ previous; None if the measure is judged by its excess."""
     ratio_range: tuple[float, float] | None = None
     """The lowest and highest ratio that the nodes of any trial gave, without the outer quarters."""
+    excess_range: tuple[float, float] | None = field(default=None, kw_only=True)
+    """The same for the excess, in ``unit``, if there is no ratio."""
     size: float | None = None
     """What a waiver must accept: the ``ratio``, or else the excess in ``unit``. None for a ``Change``."""
     fields: tuple[str, ...] = ()

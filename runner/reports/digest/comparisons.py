@@ -34,7 +34,8 @@ def label(one: Record) -> str:
 def statement(one: Record) -> str:
     """Describe a comparison in full."""
     ratio = "" if one["ratio"] is None else f"{_ratio(one)}, "
-    return f"{label(one)}: {ratio}{_finding(one)}"
+    excess = f"{_excess(one)}, " if len({*(one["excess_range"] or ())}) > 1 else ""
+    return f"{label(one)}: {ratio}{excess}{_finding(one)}"
 
 
 def _remark(one: Record) -> str:
@@ -166,9 +167,13 @@ def _is_slight(one: Record) -> bool:
 
 
 def _excess(one: Record) -> str:
+    """Format an excess with its range over the nodes and trials, unless rounding hides that."""
     excess = one["candidate"] - one["previous"]
-    digits = f"{excess:+.0f}" if abs(excess) >= 10 else f"{round(excess, 2) + 0:+.2g}"
-    return _amount(digits, one)
+    middle, low, high = (
+        f"{value:+.0f}" if abs(value) >= 10 else f"{round(value, 2) + 0:+.2g}"
+        for value in (excess, *(one["excess_range"] or (excess, excess)))
+    )
+    return _amount(middle, one) + f" ({low} to {high})" * (low != high)
 
 
 def _amount(number: str, one: Record) -> str:

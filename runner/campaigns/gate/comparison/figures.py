@@ -51,7 +51,7 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
         status = "not compared"
         floor = min(one.figure.floor for one in shown)
         text = f"too noisy to show an excess under {_number(floor)} {measure.unit}"
-    bounds = [bound for one in shown for bound in _ratio_bounds(one, measure)] if ratios else []
+    bounds = [round(bound, 3) for one in shown for bound in _bounds(one, measure)]
     return Comparison(
         measure.kind,
         name,
@@ -63,7 +63,8 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
         candidate=round(candidate, 3),
         unit=measure.unit,
         ratio=round(median(ratios), 3) if ratios else None,
-        ratio_range=(round(min(bounds), 3), round(max(bounds), 3)) if bounds else None,
+        ratio_range=(min(bounds), max(bounds)) if ratios else None,
+        excess_range=None if ratios else (min(bounds), max(bounds)),
         size=round(median(ratios) if ratios else candidate - previous, 3),
         trials=tuple(dict.fromkeys(one.run for one in readings)),
         repeat=repeat,
@@ -103,10 +104,13 @@ def _ratio(previous: float, candidate: float, measure: Measure) -> float:
     return max(candidate, least) / max(previous, least)
 
 
-def _ratio_bounds(reading: Reading, measure: Measure) -> tuple[float, float]:
+def _bounds(reading: Reading, measure: Measure) -> tuple[float, float]:
+    """Return the lowest and highest ratio, or else excess."""
     (old_low, old_high), (new_low, new_high) = map(
         _middle, (reading.figure.previous, reading.figure.candidate)
     )
+    if not measure.least:
+        return new_low - old_high, new_high - old_low
     return _ratio(old_high, new_low, measure), _ratio(old_low, new_high, measure)
 
 

@@ -106,3 +106,8 @@ def test_added_field_is_only_listed():
     added = Change(ANSWER, "/status", "added", "queued", "'queued' is new", refuses=False)
     (result,) = pool(trials("xx", "", lambda _: {"changes": (added,)}))
     assert (result.status, result.fields) == ("listed", ())
+
+
+def test_measure_without_a_ratio_has_the_range_of_its_excess():
+    (leak,) = pool(trials("", "++", figure("memory_leak")))
+    assert (leak.ratio_range, leak.excess_range) == (None, (19, 23))
