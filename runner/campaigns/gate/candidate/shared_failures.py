@@ -135,7 +135,7 @@ def _proposals(failure: _Failure, scenario: Scenario) -> Iterator[Entry]:
     nodes = {"nodes": groups} if "nodes" in scopes and 0 < len(groups) < len(scenario.network.groups) else {}
     fact = {"fact": failure.fact} if "fact" in scopes and failure.fact else {}
 
-    def waiver(check: str = failure.check, **scope: Any) -> Entry:
+    def waiver(check: str = failure.check, /, **scope: Any) -> Entry:
         return {"check": check, **scope, "reason": REASON}
 
     if failure.check == "no_crash" and (text := _constant_part(failure.line, scenario)):

@@ -52,7 +52,7 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
 
 
 def _waivers(scenario: Scenario) -> list[dict[str, Any]]:
-    return as_list(scenario.resolved["network"].get("waive") or [])
+    return list(as_list(scenario.resolved["network"].get("waive") or []))
 
 
 def _with_steps_of(waiver: dict[str, Any], other: Mapping[str, Any]) -> dict[str, Any]:
