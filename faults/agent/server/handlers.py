@@ -608,7 +608,7 @@ def _describe_for_monitor(node: Node) -> dict[str, Any]:
         "others": location.others,  # its secondary addresses
         "data": node.spec.data,
         "log": node.spec.log,
-        "contained": location.is_discovered and location.contained,
+        "contained": isinstance(location, NodeLocation) and location.contained,
     }
     if location.shared:  # a shared namespace does not identify the node, so list its processes
         description["pids"] = sorted(node.known)

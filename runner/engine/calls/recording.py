@@ -130,7 +130,7 @@ def _first_difference(old: Field, new: Field) -> tuple[str, str]:
 
 def _shown(value: Any, own: Field) -> str:
     if own.types <= {"list", "empty list", "null"} and value is not None:
-        return f"{value} item" + "s" * (value != 1)
+        return f"{value} item" + ("" if value == 1 else "s")
     if isinstance(value, list):
         value = "keys " + ", ".join(value)
     # A secret must be masked before it is escaped or cut.

@@ -95,6 +95,7 @@ class CallRounds:
 
 def _run(rounds: GroupRounds, this: Round, done: Future[None]) -> None:
     try:
-        done.set_result(rounds.run(this))
+        rounds.run(this)
+        done.set_result(None)
     except Exception as error:  # raised again in the engine's thread
         done.set_exception(error)

@@ -16,7 +16,8 @@ def metric_changes(trial: ComparedTrial) -> tuple[list[Change], list[Examined]]:
     for call in call_replies(trial, metrics=True):
         # A metric with labels exists only after its first use, so only those that were always there count.
         scrapes = [
-            {(path[0], *own.types) for path, own in one.fields.items()} for one in documents_of(call.previous)
+            {(path[0], name) for path, own in one.fields.items() for name in own.types}
+            for one in documents_of(call.previous)
         ]
         usual = dict(sorted(set.intersection(*scrapes))) if scrapes else {}
         if usual and call.candidate:

@@ -162,8 +162,10 @@ def _replies(event: AnswersEvent, number: int) -> Iterable[Reply]:
     documents = [
         Document(
             {
-                paths[index]: Field(types.setdefault(names, frozenset(names.split("|"))), *rest)
-                for index, names, *rest in rows
+                paths[index]: Field(
+                    types.setdefault(names, frozenset(names.split("|"))), is_optional, digest, unordered
+                )
+                for index, names, is_optional, digest, unordered in rows
             }
         )
         for rows in event["documents"]

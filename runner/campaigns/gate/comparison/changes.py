@@ -31,7 +31,7 @@ def pool_changes(
     by_status: dict[tuple[Status, Design | None], list[Change]] = {}
     listed = []
     for field, changes in by_field.items():
-        if not (change := next((one for one in changes if one.refuses), None)):
+        if not (first := next((one for one in changes if one.refuses), None)):
             listed.append(changes[0])
             continue
         votes: dict[Design, list[Vote]] = {}
@@ -40,7 +40,7 @@ def pool_changes(
         is_certain = any(one.refuses and one.is_certain for one in changes)
         outcome = ("different", None) if is_certain else conclude(votes, trials)
         if outcome[0] != "same":
-            by_status.setdefault(outcome, []).append(change)
+            by_status.setdefault(outcome, []).append(first)
     if listed and not by_status:
         by_status["listed", None], listed = listed, []
     for (status, repeat), changes in by_status.items():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from statistics import median
 from typing import NamedTuple
 
@@ -76,9 +77,9 @@ def _best_of_all(readings: Sequence[Reading]) -> list[Reading]:
     previous = [value for one in readings for value in one.figure.previous]
     candidate = min(value for one in readings for value in one.figure.candidate)
     overlaps = candidate < max(previous) + readings[0].figure.floor
-    best = {"previous": (min(previous),), "candidate": (candidate,)}
-    doubt = {"doubt": "the previous version was sometimes as slow"} if overlaps else {}
-    return [one._replace(figure=replace(one.figure, **best, **doubt)) for one in readings]
+    doubt = "the previous version was sometimes as slow" if overlaps else ""
+    best = partial(replace, previous=(min(previous),), candidate=(candidate,))
+    return [one._replace(figure=best(one.figure, doubt=doubt or one.figure.doubt)) for one in readings]
 
 
 def vote(reading: Reading) -> Vote:
