@@ -103,7 +103,6 @@ class _LineComparison:
 
     def changes(self) -> Iterator[Change]:
         """Yield a change for each new kind that is worth a line."""
-        upgraded = {node for period in self.periods for node in period.candidate}
         for (level, kind), sightings in self._logged.of_candidate.items():
             if kind in self._logged.of_previous:
                 continue
@@ -115,12 +114,20 @@ class _LineComparison:
             refuses = level == "error" and bool(recurring)
             shown = sightings if level == "error" else sound
             quiet = [one for period in self.periods for one in _within(shown, period)]
-            # Faults cause lines at random. A line that every node logs, as at its start, is no accident.
-            if not quiet and (is_timing or upgraded - {one.node for one in sightings}):
+            if not quiet and (is_timing or not self._is_start_up_line(sightings)):
                 continue
             is_certain = refuses and not is_timing and any(self._is_certain(sound, one) for one in recurring)
             text = f"'{kind}', {_frequency(quiet or sightings, is_undisturbed=bool(quiet))}: {example}"
             yield Change(ERROR_LINE, kind, level, "", text, refuses, is_certain)
+
+    def _is_start_up_line(self, sightings: Iterable[Sighting]) -> bool:
+        """Return whether every node logged a kind before the period, unlike after its own earlier restart.
+
+        Other lines outside the periods are due to a fault by chance, or to the read calls.
+        """
+        first = self.periods[0]
+        has_control = self._trial.design == "periods" and bool(self._trial.periods[0].step)
+        return has_control and first.candidate <= {one.node for one in sightings if one.end <= first.since}
 
     def _is_stalled(self, sighting: Sighting) -> bool:
         return bool(self._stalled.overlapping(sighting.start, sighting.end))

@@ -17,7 +17,8 @@ THROUGHOUT = range(21, 60)
 class Trial:
     """Nodes are upgraded at 20 s, and the period lasts from 30 s to 60 s."""
 
-    def __init__(self, upgraded=HALF, unread=()):
+    def __init__(self, upgraded=HALF, unread=(), design="halves"):
+        self.design = design
         self.journal = Journal(World(NODES), until=65.0).model(
             20, {"versions": dict.fromkeys(upgraded, "new")}
         )
@@ -42,7 +43,7 @@ class Trial:
         index = index_of(events)[0]
         by_kind = {kind: [one for one in events if one["event"] == kind] for kind in ("period", "log_kinds")}
         periods = periods_of(by_kind["period"], index)
-        return error_line_changes(ComparedTrial(scenario(), index, "halves", periods, by_kind))
+        return error_line_changes(ComparedTrial(scenario(), index, self.design, periods, by_kind))
 
     def result(self):
         changes, _ = self.compared()
@@ -61,12 +62,19 @@ class Trial:
         (HALF, range(54, 59), "listed"),  # one burst
         (HALF, [35, 55], "listed"),
         (HALF, [35, 45, 59.5], "listed"),  # the read calls begin in the last slice
-        (HALF, [22], "listed"),  # at every start
+        (HALF, [22], ""),  # the restart may have caused it at these nodes
         (["n3"], [22, 25, 28, 62], ""),
     ],
 )
 def test_new_error_refuses_only_if_it_recurs_in_a_period(nodes, seconds, result):
     assert Trial().logs(nodes, seconds).result() == result
+
+
+@pytest.mark.parametrize(
+    ("nodes", "second", "result"), [(NODES, 22, "listed"), (NODES[1:], 22, ""), (NODES, 62, "")]
+)
+def test_line_outside_the_periods_is_listed_if_every_node_logs_it_at_its_start(nodes, second, result):
+    assert Trial(NODES, design="periods").logs(nodes, [second]).result() == result
 
 
 def test_lines_of_a_rotating_proposer_count_together():
