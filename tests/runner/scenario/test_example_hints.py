@@ -47,6 +47,8 @@ NOT_APPLIED = {
     "remove 'use: §'",
     "('for: rest')",
     "with 'for: rest'",
+    "has 'for: rest'",
+    "cannot name a call",
     "'within: §' leaves",
     "'always' takes no",
     "takes a mapping of its fields",
