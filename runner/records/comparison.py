@@ -131,11 +131,16 @@ class Comparison:
     candidate: float | None = None
     unit: str = ""
     ratio: float | None = None
-    """Candidate ÷ previous; None if the measure is judged by its excess."""
+    """Candidate ÷ previous; None if the measure is judged by its excess.
+
+    If ``previous`` is below the measure's ``least``, this is a lower bound, or None for ``same``.
+    """
     ratio_range: tuple[float, float] | None = None
     """The lowest and highest ratio that the nodes of any trial gave, without the outer quarters."""
     excess_range: tuple[float, float] | None = field(default=None, kw_only=True)
     """The same for the excess, in ``unit``, if there is no ratio."""
+    floor: float | None = field(default=None, kw_only=True)
+    """The smallest excess that counted, in ``unit``: the measure's own floor, or the measured noise."""
     size: float | None = None
     """What a waiver must accept: the ``ratio``, or else the excess in ``unit``. None for a ``Change``."""
     fields: tuple[str, ...] = ()

@@ -121,7 +121,7 @@ def _cells(one: Record) -> tuple[str, ...]:
         previous,
         candidate,
         change,
-        "too small to count" * _is_slight(one) or note,
+        _below_floor(one) or note,
     )
 
 
@@ -158,12 +158,14 @@ def _figure(one: Record) -> str:
     if one["ratio"] is None:
         return f"{one['title']} {_excess(one)}"
     ratio = f"{one['ratio']:.1f}×" if _is_narrow(one) else _ratio(one)
-    return f"{one['title']} {ratio}" + f" but only {_excess(one)}" * _is_slight(one)
+    return " but ".join(filter(None, (f"{one['title']} {ratio}", _below_floor(one))))
 
 
-def _is_slight(one: Record) -> bool:
-    """Return whether a ratio would be a difference, if its excess were not below the floor."""
-    return bool(one["status"] == "same" and (one["ratio"] or 0) >= FACTOR)
+def _below_floor(one: Record) -> str:
+    """Say why a large ratio is no difference; empty for other comparisons."""
+    if one["status"] != "same" or (one["ratio"] or 0) < FACTOR:
+        return ""
+    return f"only {_excess(one)} (floor: {_amount(_number(one['floor']), one)})"
 
 
 def _excess(one: Record) -> str:
@@ -195,6 +197,8 @@ def _ratio(one: Record) -> str:
     """Format a ratio with its range over the nodes and trials, unless rounding hides that."""
     ratio = f"{one['ratio']:.1f}"
     low, high = (f"{value:.1f}" for value in one["ratio_range"] or (one["ratio"],) * 2)
+    if one["previous"] < (MEASURES[one["measure"]].least or 0):
+        return f"at least {ratio}×"
     return f"{ratio}×" if low == high == ratio else f"{ratio}× ({low}–{high})"
 
 

@@ -274,6 +274,8 @@ def _pattern_error(value: str, pattern: str) -> str:
     For a name, list the allowed characters in words instead of showing the pattern. Also suggest a valid
     spelling, such as ``my-node`` for ``My Node``.
     """
+    if pattern == r"\S":
+        return "blank: write some text"
     if "a-z" not in pattern:  # not the pattern of a name
         return f"invalid: it must match {pattern}"
     # Find out which characters the pattern allows by trying sample names.

@@ -71,7 +71,7 @@ def test_a_large_network_is_drawn_with_nodes_of_both_versions(monkeypatch):
 def test_unchanged_figures_take_one_item_and_a_large_ratio_says_why_it_passed():
     data = data_of(both(replace(CPU, of=""), THREADS, *LEVEL))
     assert [item.text for item in other_items(data)] == [
-        "CPU 1.0×, threads 2.0× but only +1; ratios within ±0.1 unless given; no change in leaks"
+        "CPU 1.0×, threads 2.0× but only +1 (floor: 10); ratios within ±0.1 unless given; no change in leaks"
     ]
     data = data_of(both(replace(LEAK, candidate=(0.5, 0.5)), *LEVEL[1:2]))
     assert [item.text for item in other_items(data)] == [
@@ -84,10 +84,16 @@ def test_the_table_has_both_values_and_the_change_of_every_comparison():
     assert table_rows(data) == [
         ("CPU of validators", "different", "10.5% of a core", "21% of a core", "2.0× (1.8–2.2)", ""),
         ("log", "not compared", "–", "–", "–", "none"),
-        ("threads", "same", "1", "2", "2.0×", "too small to count"),
+        ("threads", "same", "1", "2", "2.0×", "only +1 (floor: 10)"),
         ("memory growth", "different", "1 MB/min", "7 MB/min", "+6 MB/min", ""),
         ("/block", "different", "–", "–", "–", GONE.text),
     ]
+
+
+@pytest.mark.parametrize(("candidate", "change"), [(0.55, "+0.3 s"), (5.0, "at least 10.0×")])
+def test_a_ratio_to_a_tiny_value_is_not_shown_as_exact(candidate, change):
+    (row,) = table_rows(data_of(both(Figure("restart_time", "", (0.25,), (candidate,), 2))))
+    assert row[4] == change
 
 
 def test_the_report_names_both_versions_and_keeps_the_lines_of_its_waivers():

@@ -71,9 +71,7 @@ def why_unused(
     found = next((one for one in own if one.status in ("different", "suspected")), None)
     if found and found.measure in MEASURES:
         needed = proposal(found, waiver.previous).up_to
-        return UnusedWaiver(
-            waiver, "too_small", f"{waiver.up_to} is too small; the difference needs {needed}"
-        )
+        return UnusedWaiver(waiver, "too_small", f"{waiver.up_to} is too small; raise it to {needed}")
     if found:
         return UnusedWaiver(waiver, "other_fields", "it does not name all the fields that changed")
     if not (previous and is_complete) or {one.status for one in own} == {"not compared"}:

@@ -46,13 +46,14 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
     if status == "same":
         shown = [one for one in shown if not _is_too_noisy(one, measure)] or shown
     previous, candidate = (median(values) for values in zip(*(one.medians for one in shown), strict=True))
-    ratios = [_ratio(*one.medians, measure) for one in shown] if measure.least else []
+    has_ratio = measure.least is not None and (status != "same" or min(previous, candidate) >= measure.least)
+    ratios = [_ratio(*one.medians, measure) for one in shown] if has_ratio else []
     text = _text(status, shown, previous, candidate, measure)
     if status == "same" and _is_too_noisy(shown[0], measure):
         status = "not compared"
         floor = min(one.figure.floor for one in shown)
         text = f"too noisy to show an excess under {_number(floor)} {measure.unit}"
-    bounds = [round(bound, 3) for one in shown for bound in _bounds(one, measure)]
+    bounds = [round(bound, 3) for one in shown for bound in _bounds(one, measure, has_ratio=has_ratio)]
     return Comparison(
         measure.kind,
         name,
@@ -66,6 +67,7 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
         ratio=round(median(ratios), 3) if ratios else None,
         ratio_range=(min(bounds), max(bounds)) if ratios else None,
         excess_range=None if ratios else (min(bounds), max(bounds)),
+        floor=round(median(one.figure.floor for one in shown), 3),
         size=round(median(ratios) if ratios else candidate - previous, 3),
         trials=tuple(dict.fromkeys(one.run for one in readings)),
         repeat=repeat,
@@ -105,12 +107,12 @@ def _ratio(previous: float, candidate: float, measure: Measure) -> float:
     return max(candidate, least) / max(previous, least)
 
 
-def _bounds(reading: Reading, measure: Measure) -> tuple[float, float]:
+def _bounds(reading: Reading, measure: Measure, *, has_ratio: bool) -> tuple[float, float]:
     """Return the lowest and highest ratio, or else excess."""
     (old_low, old_high), (new_low, new_high) = map(
         _middle, (reading.figure.previous, reading.figure.candidate)
     )
-    if not measure.least:
+    if not has_ratio:
         return new_low - old_high, new_high - old_low
     return _ratio(old_high, new_low, measure), _ratio(old_low, new_high, measure)
 
