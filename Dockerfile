@@ -1,5 +1,5 @@
 # Seatrial with its optional clients. See docs/installation.md for how to build and run the image.
-ARG BASE=python:3.13-slim
+ARG BASE=python:3.15-slim
 
 FROM ${BASE} AS build
 WORKDIR /source

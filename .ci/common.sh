@@ -1,12 +1,8 @@
-# Set-up and stages shared by .ci/run and .ci/full. Needs root on Debian, Python 3.11, Go and micromamba.
+# Set-up and stages shared by .ci/run and .ci/full. Needs root on Debian, Python 3.14, Go and micromamba.
 set -euo pipefail
 unset PYTHONDONTWRITEBYTECODE  # tests start thousands of Python processes, and each would compile its modules again
 export PIP_COMPILE=0  # most installed modules are never imported
 export DEBIAN_FRONTEND=noninteractive
-# Debian's optimized Python is a quarter faster than pyenv's. An existing environment must keep its interpreter.
-if ! grep -qs pyenv .venv/pyvenv.cfg && /usr/bin/python3.11 -c 'import ensurepip' 2>/dev/null; then
-  export PYENV_VERSION=system
-fi
 
 scratch=$(mktemp -d)
 export SEATRIAL_CI_RECORD="$scratch/pytest.json"

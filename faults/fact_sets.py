@@ -23,7 +23,7 @@ def members(value: Any) -> list[Any] | None:
         return None
     try:
         return list(json.loads(value.removeprefix(_PREFIX)))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from dataclasses import dataclass, field, replace
 from functools import reduce
 from operator import or_
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from faults.conditions.clocks import ClockCondition
 from faults.conditions.condition import OnLinks, OnNodes, kinds, link_condition_kinds, node_condition_kinds
@@ -39,9 +39,6 @@ __all__ = [
 ]
 """The names needed to implement a fault, including re-exports."""
 
-AtNode = TypeVar("AtNode", bound=OnNodes)
-AtLink = TypeVar("AtLink", bound=OnLinks)
-LinkValue = TypeVar("LinkValue", bound=Hashable)
 
 Blocks = tuple[frozenset[str], ...]
 Pair = tuple[int, int]
@@ -88,11 +85,11 @@ class NetworkModel:
             return self
         return replace(self, rules=(*self.rules, rule))
 
-    def on_nodes(self, kind: type[AtNode]) -> Mapping[str, AtNode]:
+    def on_nodes[AtNode: OnNodes](self, kind: type[AtNode]) -> Mapping[str, AtNode]:
         """Return the conditions of this kind by node."""
         return cast(Mapping[str, AtNode], self.conditions.get(kind.key, {}))
 
-    def on_link(self, source: str, target: str, kind: type[AtLink]) -> AtLink | None:
+    def on_link[AtLink: OnLinks](self, source: str, target: str, kind: type[AtLink]) -> AtLink | None:
         """Return a link's combined condition of this kind, or None."""
         on_this_link = [
             rule.condition for rule in self.rules if source in rule.sources and target in rule.targets
@@ -100,7 +97,7 @@ class NetworkModel:
         of_kind = [c for c in on_this_link if isinstance(c, kind)]
         return _combine(of_kind) if of_kind and source != target else None
 
-    def on_links(self, kind: type[AtLink]) -> tuple[Blocks, dict[Pair, AtLink]]:
+    def on_links[AtLink: OnLinks](self, kind: type[AtLink]) -> tuple[Blocks, dict[Pair, AtLink]]:
         """Return where one kind of link condition applies, as (blocks, condition by pair of block indexes).
 
         A block is a set of nodes whose links all have the same condition. The pair (i, j) stands for the
@@ -176,7 +173,7 @@ class NetworkModel:
         """
         return self._link_blocks(_effective_conditions)
 
-    def _link_blocks(
+    def _link_blocks[LinkValue: Hashable](
         self, combine: Callable[[list[OnLinks]], LinkValue]
     ) -> tuple[Blocks, dict[Pair, LinkValue]]:
         """Describe all links compactly, by grouping the nodes whose links are alike into blocks.
@@ -398,7 +395,7 @@ class NetworkModel:
         return model
 
 
-def _combine(conditions: Sequence[AtLink]) -> AtLink:
+def _combine[AtLink: OnLinks](conditions: Sequence[AtLink]) -> AtLink:
     """Combine conditions of one kind, sorting them to make the result independent of order."""
     return reduce(or_, sorted(conditions, key=repr)) if len(conditions) > 1 else conditions[0]
 

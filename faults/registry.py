@@ -12,15 +12,12 @@ from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from functools import cached_property
 from importlib import import_module
 from types import ModuleType
-from typing import TypeVar
 
 from faults import plugins
 from faults.plugins import Plugin, PluginError, PluginKind
 
-Class = TypeVar("Class")
 
-
-class Registry(MutableMapping[str, Class]):
+class Registry[Class](MutableMapping[str, Class]):
     """The built-ins of one kind, followed by the installed plug-ins, which cannot replace them.
 
     ``validate`` returns the object of an entry point, or raises PluginError. A broken plug-in is left out, so
@@ -97,7 +94,7 @@ def import_all(package: str) -> list[ModuleType]:
     return [import_module(module) for module in modules_of(package)]
 
 
-class LazyRegistry(Mapping[str, Class]):
+class LazyRegistry[Class](Mapping[str, Class]):
     """The classes of ``package`` by the class argument ``keyword``: ``class Kill(Fault, kind="kill")``.
 
     ``known`` is the mapping in which classes register, including classes from other packages. Any lookup

@@ -64,7 +64,7 @@ def seatrial_network(request: pytest.FixtureRequest) -> Iterator[Callable[..., s
 
 
 @pytest.hookimpl(hookwrapper=True)  # not 'wrapper', which would crash projects on older pytest versions
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any]:
     """Close networks as part of the test. A failure in fixture teardown would leave the test passed."""
     __tracebackhide__ = True
     outcome = yield

@@ -121,7 +121,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Function) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
     yield  # raises if the test fails
     is_live = stages.is_live(mark.name for mark in item.iter_markers())
     if item.config.option.record and is_live and "tmp_path" in item.funcargs:

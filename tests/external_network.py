@@ -262,7 +262,7 @@ class ExternalNetwork:
 
         try:
             return dict(json.loads(self.inside(a, get).split(b"\r\n\r\n", 1)[1]))
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return None
 
     def snapshot(self) -> dict[str, Any]:

@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.13"]
+        python: ["3.14", "3.15"]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -34,7 +34,7 @@ jobs:
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: python3 -m venv .venv && .venv/bin/pip install -q -c constraints.txt -e '.[dev]'
       - name: Checkers
-        if: matrix.python == '3.11'
+        if: matrix.python == '3.14'
         run: |
           .venv/bin/ruff check .
           .venv/bin/ruff format --check .

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from faults.conditions.condition import OnNodes
 
@@ -43,10 +43,7 @@ class ResourceLimits(OnNodes, key="limits"):
         return cls(**data)
 
 
-Amount = TypeVar("Amount", int, float)
-
-
-def _min_limit(a: Amount | None, b: Amount | None) -> Amount | None:
+def _min_limit[Amount: (int, float)](a: Amount | None, b: Amount | None) -> Amount | None:
     """Return the lower of two limits, where None means unlimited."""
     if a is None:
         return b

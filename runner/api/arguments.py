@@ -87,5 +87,5 @@ def to_json(value: object) -> Any:
 
     try:
         return json.loads(json.dumps(value, default=convert, allow_nan=False))
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         raise InputError(f"invalid value {value!r}: use strings, finite numbers, lists and dicts") from None

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal, TypedDict, TypeVar
+from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
 from runner.api import arguments, output
 from runner.api.errors import CampaignInterrupt, RunError
@@ -26,8 +26,6 @@ if TYPE_CHECKING:
     from runner.exporters.dispatcher import Exports
     from runner.networks.description import Network
     from runner.scenario.model import Scenario
-
-Outcome = TypeVar("Outcome")
 
 
 class CampaignOptions(TypedDict, total=False):
@@ -144,7 +142,7 @@ class Session:
         self._processes.append(remote)
         return remote
 
-    def finish(self, outcome: Outcome) -> Outcome:
+    def finish[Outcome](self, outcome: Outcome) -> Outcome:
         """Return the outcome, or raise it in a CampaignInterrupt if a signal stopped the trials."""
         if any(processes.is_signalled for processes in self._processes):
             raise CampaignInterrupt(outcome)

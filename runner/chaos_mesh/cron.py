@@ -42,7 +42,7 @@ def parse_cron(spec: Fields, key: str) -> Callable[[float], float]:
             raise spec.error(
                 key, f"{text!r:.60} is not a schedule such as '*/5 * * * *' or '@every 5m'"
             ) from None
-        except (StopIteration, OverflowError, ValueError):  # no such date before the year 10000
+        except StopIteration, OverflowError, ValueError:  # no such date before the year 10000
             return inf
 
     return next_tick

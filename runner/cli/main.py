@@ -107,11 +107,9 @@ def _dispatch(arguments: list[str]) -> object:
     if is_check_with_files and not any(argument.startswith("-") for argument in arguments):
         from pathlib import Path
 
-        from runner.cli.shared.fast_imports import lazy_dataclass_methods
         from runner.cli.shared.file_checks import check_files
 
-        with lazy_dataclass_methods():
-            return check_files([Path(argument) for argument in arguments[1:]])
+        return check_files([Path(argument) for argument in arguments[1:]])
     import typer.main
 
     from runner.cli.app import app_with_commands

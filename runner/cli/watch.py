@@ -5,7 +5,7 @@ from __future__ import annotations
 import json as jsonlib
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Annotated, NoReturn
 
 import typer
 
@@ -35,7 +35,6 @@ EPILOG = (
     "\b\nExit codes: 1 an error budget is spent, 2 bad input (nothing was started), 4 interrupted or could\n"
     "not continue, 5 a fault could not be healed. Run the same command again to resume."
 )
-Value = TypeVar("Value")
 
 
 def register(app: typer.Typer) -> None:
@@ -154,7 +153,7 @@ def watch(
     _finish(scheduler)
 
 
-def _parse_option(
+def _parse_option[Value](
     option: str, parse: Callable[[str], Value] | Callable[[Sequence[str]], Value], raw_value: object
 ) -> Value:
     """Parse an option's value; exit if it is invalid."""

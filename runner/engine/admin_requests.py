@@ -156,7 +156,7 @@ def _error_in_body(request: Request, body: str) -> str:
     """Return the error that the body of a 2xx response reports, or an empty string if it reports none."""
     try:
         reply = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         reply = None
     has_rpc_result = isinstance(reply, dict) and "result" in reply and not reply.get("error")
     if request.rpc is not None and not has_rpc_result:

@@ -13,7 +13,6 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from runner.engine.clock import RunClock
 from runner.networks.agents.link import LinkError
@@ -26,8 +25,6 @@ from runner.records.events.writing import emit
 RETRY_S = 0.1
 """Retry interval of a failed check."""
 MAX_WORKERS = 8
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -144,7 +141,7 @@ class Readiness:
         if self._pool is not None:
             self._pool.shutdown(wait=False, cancel_futures=True)
 
-    def _submit(self, work: Callable[[], T]) -> Future[T]:
+    def _submit[T](self, work: Callable[[], T]) -> Future[T]:
         if self._pool is None:
             self._pool = ThreadPoolExecutor(MAX_WORKERS, thread_name_prefix="ready")
         return self._pool.submit(work)

@@ -143,7 +143,7 @@ def _describe_rejection(error: HttpStatusError) -> str:
     """Describe a rejected request, using the server's error message if there is one."""
     try:
         return _reason({"status": error.status, "error": json.loads(error.body)["error"]})
-    except (ValueError, TypeError, KeyError, AttributeError):
+    except ValueError, TypeError, KeyError, AttributeError:
         return str(error)
 
 

@@ -166,5 +166,5 @@ def _retry_after_s(headers: Message) -> float | None:
     try:
         server_time = parsedate_to_datetime(headers.get("Date") or "")
         return max((parsedate_to_datetime(after) - server_time).total_seconds(), 0.0)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return None

@@ -192,7 +192,7 @@ def _rejected(response: bytes) -> str:
     """Describe the items rejected in a partial success, or return an empty string."""
     try:
         partial_success = json.loads(response or b"{}").get("partialSuccess") or {}
-    except (ValueError, AttributeError):
+    except ValueError, AttributeError:
         return "the server's response is not valid OTLP"
     # Each signal has its own field, such as ``rejectedSpans`` or ``rejectedLogRecords``.
     count = next((int(n) for name, n in partial_success.items() if name.startswith("rejected")), 0)

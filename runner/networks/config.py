@@ -23,7 +23,7 @@ class Agent(Values):
     """Settings for deploying the agent to the hosts of containers and pods."""
 
     image: Text | None = None
-    """Any image with python3. Default: ``python:3.13-slim`` on Kubernetes; no container on Docker."""
+    """Any image with python3. Default: ``python:3.15-slim`` on Kubernetes; no container on Docker."""
     namespace: Text | None = None
     """Kubernetes namespace for the agent pods. Default: ``seatrial``."""
 

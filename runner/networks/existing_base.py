@@ -342,5 +342,5 @@ def _user() -> str:
     """Return the current user's name, or the UID if the user has no name."""
     try:
         return getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return str(os.getuid())

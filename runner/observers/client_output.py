@@ -38,7 +38,7 @@ def parse_output(text: str, paths: Sequence[str] = ()) -> Any:
         raise InvalidResponse("the observer command printed nothing")
     try:
         return json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         pass
     lines = [line.strip() for line in text.splitlines()]
     pairs = {pair[1]: pair[2] for line in lines if not _is_logfmt(line) and (pair := _PAIR.match(line))}
@@ -97,7 +97,7 @@ def _documents(text: str) -> list[_Document]:
             documents, errors, position = [], errors + 1, text.find("\n", start)
             if position < error.pos or errors > _MAX_JSON_ERRORS:
                 return []
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return []
         else:
             if _LINE_END.match(text, position) and not _is_log_record(value):

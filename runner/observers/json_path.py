@@ -67,7 +67,7 @@ def find(document: Any, place: str, asked: int | None = None, *, partial: bool =
 
     try:
         return evaluate(_compiled(place).parsed, document, partial=partial)
-    except (InvalidJsonPath, JMESPathError):
+    except InvalidJsonPath, JMESPathError:
         return None
 
 

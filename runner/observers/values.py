@@ -96,7 +96,7 @@ def parse_timestamp(value: Any) -> float | None:
     try:
         parsed = datetime.fromisoformat(str(value))
         seconds = (parsed if parsed.tzinfo else parsed.replace(tzinfo=UTC)).timestamp()
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise InvalidValue(f"is not a valid timestamp: {str(value)[:40]!r}") from None
     if seconds < MIN_UNIX_TIME_S:
         raise InvalidValue(f"is an unset (zero) timestamp: {str(value)[:40]!r}")

@@ -81,7 +81,7 @@ def _delay(at: Any, delay_s: float, units: Mapping[str, float]) -> Any:
         if delay_s and start.anchor == "steady":
             return f"{delay_s + start.plus.seconds(units):.6f}s"
         return at
-    except (PydanticCustomError, KeyError):
+    except PydanticCustomError, KeyError:
         return at
 
 

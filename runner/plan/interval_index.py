@@ -4,12 +4,9 @@ from __future__ import annotations
 
 import math
 from operator import itemgetter
-from typing import Generic, TypeVar
-
-Item = TypeVar("Item")
 
 
-class IntervalIndex(Generic[Item]):
+class IntervalIndex[Item]:
     """Items indexed by closed time interval.
 
     An item is stored in the cell that contains its start. Cells are wider than their items, so an item

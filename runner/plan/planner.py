@@ -169,7 +169,7 @@ def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> floa
         if step.at.anchor in ("next", "nth"):
             return None if genesis_s is None else times.resolve_protocol_time(step.at, units, genesis_s)
         return _after_stops(times.resolve_time(step.at, plan.index, units), step, plan, plan.index)
-    except (Undecided, times.TimeError):
+    except Undecided, times.TimeError:
         return None
 
 
@@ -511,7 +511,7 @@ def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
     """
     try:
         fresh = step.fault.choose(pool)
-    except (ChoiceError, Undecided):
+    except ChoiceError, Undecided:
         return reused
     return replace(reused, draws=fresh.draws) if fresh.targets == reused.targets else reused
 

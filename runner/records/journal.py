@@ -38,7 +38,7 @@ def encode(event: Event) -> str:
     """
     try:
         return _in_json(event)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return _in_json(_plain(event))
 
 
@@ -194,7 +194,7 @@ class Reader:
         try:
             # ``sample`` is a fast decoder for sample events. It returns None for any other line.
             event = sample(line, brief=bool(brief and brief())) or from_json(line)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise invalid("the line is not JSON") from None
         if not isinstance(event, dict) or not isinstance(event.get("event"), str):
             raise invalid("the line is not a JSON object with an 'event' name")

@@ -40,5 +40,5 @@ def read_log_times(logs: Path) -> dict[str, list[Growth]]:
             node: [Growth(int(size), float(start), float(end)) for size, start, end in growths]
             for node, growths in stored.items()
         }
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         return {}

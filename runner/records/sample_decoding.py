@@ -35,7 +35,7 @@ def sample(line: bytes, *, brief: bool) -> dict[str, Any] | None:
         texts = list(map(bytes, raw_entries.values()))
         entry_by_text = {text: decode(text) for text in set(texts)}
         event["nodes"] = dict(zip(raw_entries, map(entry_by_text.__getitem__, texts), strict=True))
-    except (KeyError, ValueError, RecursionError):
+    except KeyError, ValueError, RecursionError:
         return None
     return event
 

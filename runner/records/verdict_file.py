@@ -13,6 +13,6 @@ def read_verdict(folder: Path) -> dict[str, Any] | None:
     """Return a run directory's verdict, or None if it is missing or unreadable."""
     try:
         verdict = input_files.read_json(folder / "verdict.json")
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     return rename_workload_keys(verdict) if isinstance(verdict, dict) else None

@@ -33,7 +33,7 @@ def run_time(index: JournalIndex, at: str | float) -> float:
     try:
         time_spec = parse_moment(at)
         offset_s = time_spec.sign * time_spec.plus.seconds(index.header.get("units") or {})
-    except (PydanticCustomError, KeyError):
+    except PydanticCustomError, KeyError:
         raise SelectionError(f"invalid time '{at}': {TIME_FORMS}") from None
     return _anchor(index, time_spec) + offset_s
 

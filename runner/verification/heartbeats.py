@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import pairwise
-from typing import TypeVar
 
 from runner.evidence.findings.share import names
 from runner.records.verdict import Evidence
@@ -122,9 +121,6 @@ class Heartbeats:
                 yield cut_from, cut_to
 
 
-Kind = TypeVar("Kind", bound=Heartbeats)
-
-
 def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, float]]:
     """Merge periods in which a node pair was cut if only the timing tolerance separates them."""
     max_gap_s = 2 * TOLERANCE_S + 0.1  # each period was shortened by the tolerance at both ends
@@ -137,7 +133,7 @@ def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, floa
     return merged
 
 
-def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
+def cut_by[Kind: Heartbeats](cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
     """Select the heartbeats that can show the effect of the fault from ``start`` to ``end``.
 
     ``cut`` has the heartbeats that are dropped during the fault. Those that are also dropped just before and

@@ -20,6 +20,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with: {fetch-depth: 0}
+      - uses: actions/setup-python@v5
+        with: {python-version: "3.15"}
       - run: python3 -m venv /tmp/venv && /tmp/venv/bin/pip install -q "seatrial[evm,grpc,kubernetes] @ $SEATRIAL_SOURCE"
         env: {SEATRIAL_SOURCE: "${{ vars.SEATRIAL_SOURCE }}"}
       - name: Connect to the cluster, if there is one

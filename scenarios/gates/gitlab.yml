@@ -6,7 +6,7 @@
 # tags of the tested commit, pre-releases (v2.0-rc1), and tags without a note, such as refused releases.
 # Artifacts are listed by name, because the rest of runs/ can hold keys.
 gate:
-  image: python:3.13
+  image: python:3.15
   timeout: 150 minutes
   variables:
     NETWORK: network.yaml           # empty if the scenarios of your GATE name their networks

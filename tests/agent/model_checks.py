@@ -170,7 +170,7 @@ def _bound(pid: int, controller: str) -> str:
     """
     try:
         group = group_of(pid, controller)
-    except (LookupError, OSError):
+    except LookupError, OSError:
         return ""
     if OWN not in group:
         return ""

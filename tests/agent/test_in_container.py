@@ -110,7 +110,7 @@ class Network:
                 stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
                 response = b"".join(iter(lambda: stream.recv(4096), b""))
             return dict(json.loads(response.split(b"\r\n\r\n", 1)[1]))
-        except (OSError, IndexError):
+        except OSError, IndexError:
             return None
 
     def ahead_s(self, name: str) -> float:

@@ -133,7 +133,7 @@ def untouched(pid: int) -> bool:
         with Target(pid) as target:
             same = target.untouched()
         return same and "TracerPid:\t0" in Path(f"/proc/{pid}/status").read_text()
-    except (ProcessGone, FileNotFoundError, ProcessLookupError):
+    except ProcessGone, FileNotFoundError, ProcessLookupError:
         return True
 
 

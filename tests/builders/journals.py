@@ -78,7 +78,7 @@ class Journal:
     """Expectations are requested externally, so the scenario need not specify them."""
     learnt: dict[str, float] = field(default_factory=lambda: {"hold_s": 3.0, "interval_s": 1.0})
 
-    def add(self, event: str, t: float, **fields: Any) -> "Journal":
+    def add(self, event: str, t: float, **fields: Any) -> Journal:
         self.extra.append({"t": t, "event": event, **fields})
         return self
 
@@ -94,7 +94,7 @@ class Journal:
         sides: dict[str, list[str]] | None = None,
         spans: list[Any] | None = None,
         trial: str = "",
-    ) -> "Journal":
+    ) -> Journal:
         return self.add(
             "step",
             min(start, ZERO),
@@ -118,15 +118,15 @@ class Journal:
         met: bool | None,
         output: Any = None,
         why: str = "",
-    ) -> "Journal":
+    ) -> Journal:
         """Add a probe response at ``t`` to a request sent at ``sent_at``."""
         key = Probe.model_validate(written).key
         return self.add("probe", t, key=key, **{"from": sent_at}, met=met, output=output, why=why)
 
-    def model(self, t: float, state: dict[str, Any]) -> "Journal":
+    def model(self, t: float, state: dict[str, Any]) -> Journal:
         return self.add("model", t + 0.02, state=state, asked=t, at=t + 0.005, done=t + 0.01, key=f"c{t}")
 
-    def beats(self, pairs: list[tuple[str, str]], *changes: tuple[float, bool]) -> "Journal":
+    def beats(self, pairs: list[tuple[str, str]], *changes: tuple[float, bool]) -> Journal:
         for a, b in pairs:
             self.add("beat", 1.0, pair=[a, b], through=True, since=1.0)
             for since, through in changes:
@@ -141,7 +141,7 @@ class Journal:
         name: str = "split",
         *,
         watched: bool = True,
-    ) -> "Journal":
+    ) -> Journal:
         """Add a partition that is applied, verified by one pair's heartbeats each way, and healed."""
         a, b = sides
         self.step(name, "partition", start, end, sides={"a": a, "b": b})
@@ -154,9 +154,7 @@ class Journal:
             self.beats([(a[0], b[0]), (b[0], a[0])], *changes)
         return self
 
-    def kill(
-        self, start: float, end: float, nodes: list[str], name: str = "crash", **status: Any
-    ) -> "Journal":
+    def kill(self, start: float, end: float, nodes: list[str], name: str = "crash", **status: Any) -> Journal:
         self.step(name, "kill", start, end, targets=nodes, claims=("down",))
         self.model(
             start, {"status": {n: {"is": "down", "signal": "kill", "wipe": False, **status} for n in nodes}}

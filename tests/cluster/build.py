@@ -10,7 +10,7 @@ import sys
 import time
 from pathlib import Path
 
-VERSION = "v1.36.3"
+VERSION = "v1.37.3"
 SOURCES = Path(__file__).resolve().parent / "programs"
 CACHE = Path(
     os.environ.get("SEATRIAL_CLUSTER_CACHE")

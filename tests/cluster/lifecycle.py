@@ -234,7 +234,7 @@ def _is_ready(machine: Machine) -> bool:
         conditions = json.loads(_api_get(path))["status"]["conditions"]
         ready = any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
         return ready and _api_get(f"{path}/proxy/healthz") == b"ok"
-    except (OSError, KeyError):
+    except OSError, KeyError:
         return False
 
 

@@ -164,7 +164,7 @@ class EmulatedHost:
                 self.run("true", within_s=15)  # QEMU accepts a connection even while the host is down
                 if len(self.state()["reached"]) == len(self.names) ** 2:
                     return
-            except (AssertionError, subprocess.TimeoutExpired):
+            except AssertionError, subprocess.TimeoutExpired:
                 if time.monotonic() > until or self._machine.poll() is not None:
                     raise
             assert time.monotonic() <= until, f"the nodes do not reach each other{self.last()}"

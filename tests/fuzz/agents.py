@@ -63,7 +63,7 @@ def _converse(agent: subprocess.Popen[bytes], seed: int, count: int) -> collecti
 def _is_request(line: bytes, number: int) -> bool:
     try:
         message = json.loads(line)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return (
         isinstance(message, dict)

@@ -113,7 +113,7 @@ def _text(document: Any, rng: random.Random) -> bytes:
         written = yaml.safe_dump(
             document, default_flow_style=rng.choice([None, True, False]), allow_unicode=True
         )
-    except (yaml.YAMLError, RecursionError, ValueError):
+    except yaml.YAMLError, RecursionError, ValueError:
         written = repr(document)
     raw = written.encode("utf-8", "surrogatepass")
     return _scarred(raw, rng) if rng.random() < 0.1 else raw
@@ -245,7 +245,7 @@ def request(rng: random.Random, number: int) -> bytes:
     message["id"] = number
     try:
         return json.dumps(message).encode("utf-8", "surrogatepass").replace(b"\n", b" ")
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return b"{}"
 
 

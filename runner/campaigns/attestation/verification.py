@@ -278,7 +278,7 @@ def _verify_coverage(
         scenario = stored_scenario(read_bounded(gate / run / "scenario.yaml") or b"", allow_exec=allow_exec)
         journal = Reader(gate / run / "journal.jsonl")
         recomputed = with_blind_spots(judge(scenario, journal), scenario, journal, requested=True)
-    except (ManifestError, JournalError, ValueError, TypeError, RecursionError):
+    except ManifestError, JournalError, ValueError, TypeError, RecursionError:
         return  # The comparison of the trial's verdict has reported this.
     names = covered(recomputed.would_have_caught, recomputed.blind_spots)
     if missed := [defect for defect in claimed if defect not in names]:

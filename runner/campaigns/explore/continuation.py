@@ -81,7 +81,7 @@ def read_earlier(folder: Path, scenario: str) -> Earlier:
     try:
         stored = read_json(folder / FILE) if (folder / FILE).exists() else {}
         earlier = _EARLIER.validate_python(searches.upgrade(stored))
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         raise SetupError(f"{folder / FILE} is damaged; remove it, or choose another --out") from None
     if earlier.scenario not in ("", scenario):
         raise SetupError(

@@ -84,9 +84,7 @@ class Investigator(TrialRunner):
 
     # -- recording
 
-    def _trials(
-        self, schedules: Iterator[Schedule | None], *, is_new: bool = False
-    ) -> Generator[Trial, None, None]:
+    def _trials(self, schedules: Iterator[Schedule | None], *, is_new: bool = False) -> Generator[Trial]:
         """Run schedules, and record their symptoms. ``is_new``: they are no variants of a known failure."""
         in_time = (schedule for _, schedule in zip(iter(self._is_in_time, False), schedules, strict=False))
         try:

@@ -176,7 +176,7 @@ class TrialRunner:
         pool.recover()
         return pool
 
-    def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial, None, None]:
+    def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Generator[Trial]:
         """Run each schedule as a trial, and yield the trials as they finish.
 
         Running trials are cancelled if the caller closes the generator, or on a SearchError. Two problems
@@ -192,7 +192,7 @@ class TrialRunner:
             self._is_stopped = lambda: bool(pool.processes.stopped)
             try:
                 yield from self._feed(schedules, pool)
-            except (GeneratorExit, SearchError):
+            except GeneratorExit, SearchError:
                 if pool.processes.stopped:  # a signal came while the last result was examined
                     self._end(pool)  # raises Interrupted or SearchError
                 pool.cancel("cancelled")
@@ -386,7 +386,7 @@ def stored_verdict(run: Path) -> Verdict | None:
     """Return a trial's verdict, or None if it is missing or damaged."""
     try:
         return Verdict.from_json(read_json(RunDirectory(run).verdict))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

@@ -226,7 +226,7 @@ def _stalls_explain(result: Result, run: RunDirectory, lost_s: float) -> bool:
         return False
     try:
         verdict = Verdict.from_json(read_json(run.verdict))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     if verdict.incidents:  # a crash or a fork is not put down to the host
         return False

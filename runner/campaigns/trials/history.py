@@ -156,7 +156,7 @@ def _listed(campaign: Path) -> list[Result]:
     """Return the results in ``gate.json`` or ``sweep.json``. These are caches, and may be damaged."""
     try:
         return [from_json(entry) for entry in trial_records.listed(campaign)]
-    except (OSError, ValueError, LookupError, TypeError, AttributeError, ArithmeticError):
+    except OSError, ValueError, LookupError, TypeError, AttributeError, ArithmeticError:
         return []
 
 

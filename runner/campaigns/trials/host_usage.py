@@ -58,7 +58,7 @@ class Host:
                 with open(f"{self._proc}/{pid}/stat", "rb") as file:
                     fields = file.read().rpartition(b")")[2].split()  # those after the command name
                 own[pid] = Usage(sum(map(int, fields[11:15])) / _TICKS_PER_S, int(fields[21]) * _PAGE_BYTES)
-            except (OSError, IndexError):
+            except OSError, IndexError:
                 continue  # it has exited
             children[int(fields[1])].append(pid)
         usage = {}

@@ -91,7 +91,7 @@ def examine(
     try:
         scenario = scenario or stored_scenario(read_bytes(run.scenario))
         results = set(_results(scenario, run, verdict, never))
-    except (OSError, ValueError, JournalError):
+    except OSError, ValueError, JournalError:
         return (), tuple(never)
     violated = {name for name, result in results if result == "violated"}
     unchecked = {name for name, result in results if result != "held" or not complete} - violated

@@ -21,7 +21,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from types import FrameType, TracebackType
-from typing import IO, TYPE_CHECKING, Any, Generic, Self, TypeVar
+from typing import IO, TYPE_CHECKING, Any, Self
 
 from faults.agent.kernel import syscalls
 from runner.campaigns.model import GateTrial, Series
@@ -39,13 +39,12 @@ if TYPE_CHECKING:
 
 POLL_INTERVAL_S = 0.2
 
-Key = TypeVar("Key", bound=Hashable)
 EventCallback = Callable[[Event], None]
 """Callback for trial events; it must not block."""
 
 
 @dataclass(frozen=True)
-class ProcessExit(Generic[Key]):
+class ProcessExit[Key: Hashable]:
     """An exited subprocess; ``code`` is negative if a signal killed it."""
 
     key: Key
@@ -104,7 +103,7 @@ def seatrial(*words: str) -> list[str]:
     return [sys.executable, "-m", "runner.cli.main", *words]
 
 
-class Processes(Generic[Key]):
+class Processes[Key: Hashable]:
     """The running trials. As a context manager in the main thread, it handles termination signals.
 
     ``heard`` receives all trials' events during ``wait``. With ``side_by_side``, trials may run concurrently,

@@ -206,7 +206,7 @@ class _Inspection(Reader):
                     last_line = deque(nonblank_lines, maxlen=1)[0]
                     # A killed runner may leave half a line, which is normal. A whole invalid line is damage.
                     self.is_damaged = last_line.endswith(b"\n")
-        except (OSError, ValueError, TypeError, RecursionError, JournalError):
+        except OSError, ValueError, TypeError, RecursionError, JournalError:
             self.is_damaged = True
         self.may_have_crashed |= self.is_damaged
 
@@ -265,7 +265,7 @@ def verdict_of(directory: RunDirectory) -> Verdict:
         if verdict.verdict not in get_args(Outcome) or not has_valid_times:
             raise VerdictError("the verdict is damaged")
         return verdict
-    except (OSError, ValueError):
+    except OSError, ValueError:
         with suppress(OSError, ValueError, JournalError):
             verdict = _judged_again(directory)
             if verdict.verdict == "violated":
@@ -304,7 +304,7 @@ def run_duration_s(directory: RunDirectory) -> float:
             file.seek(max(0, size - 65536))  # read only the last 64 KiB
             last = file.read().splitlines()[-1]
         return float(json.loads(last)["t"])
-    except (OSError, ValueError, KeyError, IndexError, TypeError):
+    except OSError, ValueError, KeyError, IndexError, TypeError:
         return 0.0
 
 

@@ -71,7 +71,7 @@ def read(campaign: Path) -> tuple[list[WaiverRecord], list[str]]:
     for number in range(1, len(_files(campaign)) + 1):
         try:
             records.append(_ADAPTER.validate_python(read_json(_file(campaign, number))))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             problems.append(f"{FOLDER}/{_file(campaign, number).name} is damaged or missing")
     return records, problems
 

@@ -79,7 +79,7 @@ def zone(name: str) -> tuple[tzinfo, str]:
         with LOCAL.open("rb") as file:
             zone_name = LOCAL.resolve().as_posix().partition("zoneinfo/")[2]
             return ZoneInfo.from_file(file, zone_name or None), zone_name or "this machine"
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         text = f"unknown time zone '{name or LOCAL}': expected a name such as Europe/Berlin or UTC"
         raise ValueError(text) from None
 

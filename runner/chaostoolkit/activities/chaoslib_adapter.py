@@ -269,7 +269,7 @@ def format_output(output: Any, hide: Callable[[str], str]) -> Any:
     """Return an output as a redacted JSON value, or as a truncated string if it is long."""
     try:
         text = json.dumps(output, default=_to_text)
-    except (TypeError, ValueError, RecursionError):  # unsupported keys or circular references
+    except TypeError, ValueError, RecursionError:  # unsupported keys or circular references
         text = json.dumps(_to_text(output))
     text = hide(text)
     if len(text) > MAX_OUTPUT_CHARS:

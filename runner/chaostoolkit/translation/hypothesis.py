@@ -112,7 +112,7 @@ class Hypothesis:
             provider = {"arguments": {"timeout": timeout}}
             value = self.arguments.read(provider)["timeout"]
             total = sum(map(float, value if isinstance(value, list) else [value]))
-        except (KeyError, TypeError, ValueError):
+        except KeyError, TypeError, ValueError:
             return 0.0
         return total if 0 < total < inf else 0.0
 

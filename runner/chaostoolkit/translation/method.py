@@ -143,7 +143,7 @@ class Method:
             try:
                 start = parse_moment(arguments["at"])
                 offset_s = start.sign * start.plus.seconds({})
-            except (PydanticCustomError, KeyError):
+            except PydanticCustomError, KeyError:
                 self.left_out.append(
                     Omission(label, f"'{arguments['at']}' is not a valid reference time for later steps")
                 )

@@ -233,7 +233,7 @@ def take_arguments(call: GroupCall, response: responses.Response, block: Argumen
         if name not in block.taken:
             try:
                 block.take(name, find(response.document, path, block.height))
-            except (TypeError, ValueError, ArithmeticError, RecursionError):  # a node's data can be anything
+            except TypeError, ValueError, ArithmeticError, RecursionError:  # a node's data can be anything
                 continue
         if name in block.taken and call.needs == {"height"}:
             block.contents.add(name)

@@ -21,7 +21,6 @@ from runner.networks import drivers
 from runner.networks.capability import Capability
 
 PROBES_WITHIN_S = 30.0
-OLDEST_PYTHON = (3, 11)
 
 
 def check_machine() -> list[Capability]:
@@ -30,9 +29,7 @@ def check_machine() -> list[Capability]:
 
 
 def _check_python() -> Capability:
-    version = platform.python_version()
-    ok = sys.version_info >= OLDEST_PYTHON
-    return Capability("Python", ok=ok, needed=True, detail=version, remedy="Python 3.11 or newer is needed")
+    return Capability("Python", ok=True, needed=True, detail=platform.python_version())
 
 
 def run_probes() -> tuple[Mapping[str, Any], str]:

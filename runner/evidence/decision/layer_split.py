@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from faults.fields import Targets
 from runner.evidence.decision import observations, soundness
@@ -18,7 +18,6 @@ from runner.evidence.decision.view import View
 from runner.evidence.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed, joined
 from runner.evidence.findings.share import parse_share
 
-Check = TypeVar("Check", bound=Targets)
 _WORST_FIRST = (Observed.MISMATCH, Observed.SILENT, Observed.GAP, Observed.PENDING, Observed.MATCH)
 
 
@@ -123,7 +122,7 @@ def _targeted_without_partner(view: View, targets: Targets, exempt: frozenset[st
     )
 
 
-def examine(
+def examine[Check: Targets](
     parts: Sequence[Part], check: Check, collect: Callable[[View, Check], tuple[Evidence, Needs]]
 ) -> tuple[Evidence, Needs]:
     """Examine each part of a check that was split by layer, and merge the results.

@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 from weakref import proxy
 
 from faults.fields import Bound
@@ -35,7 +35,6 @@ from runner.evidence.observed.time_series import COUNTER_SUFFIX, Column, Series
 from runner.evidence.observed.visibility import Visibility, resolution_s
 from runner.workload.history import WorkloadHistories
 
-Value = TypeVar("Value")
 LINE_STEP_S = 1e-7
 """The time between the values of one sample's log lines, which only keeps them in order."""
 
@@ -94,7 +93,7 @@ class HistoryNotRetained(LookupError):
     """The history of this fact was not retained, so it is unknown rather than empty."""
 
 
-class ByFact(dict[str, Value]):
+class ByFact[Value](dict[str, Value]):
     """History by fact name, restricted to the retained facts."""
 
     def __init__(self, about: frozenset[str] | None) -> None:

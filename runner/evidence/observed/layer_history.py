@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 from runner.evidence.observed.fact_history import FactHistory
 from runner.evidence.observed.reorgs import Reorgs
 from runner.evidence.observed.sample_changes import Change
 
-Value = TypeVar("Value")
 _OWN = frozenset(
     {
         *(
@@ -59,7 +58,7 @@ class LayerHistory(FactHistory):
         """Return the history of all layers' nodes."""
         return self._full_history
 
-    def _layer_facts(self, by_fact: Mapping[str, Value]) -> dict[str, Value]:
+    def _layer_facts[Value](self, by_fact: Mapping[str, Value]) -> dict[str, Value]:
         """Return the entries of this layer, without the layer's prefix in their keys."""
         return {key.removeprefix(self.prefix): v for key, v in by_fact.items() if key.startswith(self.prefix)}
 

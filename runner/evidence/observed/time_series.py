@@ -8,14 +8,12 @@ from dataclasses import dataclass, field
 from itertools import groupby
 from math import inf
 from operator import itemgetter
-from typing import Generic, TypeVar
 
-Value = TypeVar("Value")
 COUNTER_SUFFIX = "_total"
 
 
 @dataclass
-class Series(Generic[Value]):
+class Series[Value]:
     """The changes of one fact at one node. A None value means that the fact is not reported."""
 
     times: list[float] = field(default_factory=list)

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from runner.judge.comparison.trial import ComparedTrial
 from runner.records.events.calls import AnswersEvent, Subject, path_text
 
 Path = tuple[str, ...]
-Key = TypeVar("Key", bound=Hashable)
 OPENING = 0
 """The number of the round before the first step, in which all nodes run the previous version."""
 PROMPT = 0.25
@@ -88,7 +87,7 @@ def type_text(types: Iterable[str]) -> str:
     return " or ".join(articles.get(name, "a ") + name for name in sorted(types))
 
 
-def grouped(replies: Iterable[Reply], key: Callable[[Reply], Key]) -> dict[Key, list[Reply]]:
+def grouped[Key: Hashable](replies: Iterable[Reply], key: Callable[[Reply], Key]) -> dict[Key, list[Reply]]:
     """Group replies, in their order."""
     groups: dict[Key, list[Reply]] = {}
     for reply in replies:

@@ -226,7 +226,7 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
     fault_free_ends = [*(fault_start for fault_start, _ in faults), end]
     parts: dict[str, list[tuple[Stream, float, float]]] = {"before": [], "during": [], "after": []}
     for stream in load.streams.values():
-        parts["during"] += [(stream, *span) for span in faults]
+        parts["during"] += [(stream, start, stop) for start, stop in faults]
         for number, (start, stop) in enumerate(zip(fault_free_starts, fault_free_ends, strict=True)):
             cut = stop
             if load.confirms and number < len(faults):

@@ -371,7 +371,10 @@ def _first_shared_heights(
     for event in (event for event in events if event["event"] == "sample"):
         for name, entry in event["nodes"].items():
             for fact, tip in tips.items():
-                blocks = [(entry.get("facts") or {}).get(fact), *(entry.get("points") or {}).get(fact, ())]
+                blocks: list[Any] = [
+                    (entry.get("facts") or {}).get(fact),
+                    *(entry.get("points") or {}).get(fact, ()),
+                ]
                 heights = {(fact, b[0]) for b in blocks if is_point(b) and b[0] > tip and b[1] != EMPTY}
                 if name != node or event["t"] >= at:
                     (own if name == node else others).update(heights)

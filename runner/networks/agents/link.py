@@ -88,8 +88,9 @@ class AgentLink:
 
     def handshake(self, *, within_s: float = 15.0, **fields: Any) -> Mapping[str, Any]:
         """Perform the ``hello`` handshake. Raises LinkError."""
-        self.hello = self.request("hello", within_s=within_s, **fields)
-        return self.hello
+        hello: Mapping[str, Any] = self.request("hello", within_s=within_s, **fields)
+        self.hello = hello
+        return hello
 
     def request(
         self,
@@ -189,7 +190,7 @@ class AgentLink:
             return
         try:
             message = redaction.parse(line)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             message = None
         if not isinstance(message, dict):
             if not self._has_received:

@@ -192,7 +192,7 @@ def run_heal_command(
         return parse_heal_result(process.stdout)
     except (OSError, subprocess.TimeoutExpired) as error:
         return HealResult(left=(f"{folder} {failure}: {error}",))
-    except (ValueError, AttributeError):  # the command printed no valid result
+    except ValueError, AttributeError:  # the command printed no valid result
         error_lines = process.stderr.decode(errors="replace").strip().splitlines()
         cause = error_lines[-1].removeprefix("seatrial: ") if error_lines else f"code {process.returncode}"
         return HealResult(left=(f"{folder} {failure}: {cause}",))
@@ -234,7 +234,7 @@ def _was_used_within(folder: Path, within: Path) -> bool:
     try:
         with closing(StateFolder(str(folder), make=False)) as state:
             return was_used_within(state, str(within))
-    except (FolderError, OSError):
+    except FolderError, OSError:
         return False
 
 
@@ -260,7 +260,7 @@ def _remove(folder: Path) -> None:
     try:
         state = StateFolder(str(folder), make=False)
         lock = state.lock({"run": "heal", "owner": f"process {os.getpid()}"})
-    except (FolderLocked, FolderError, OSError):
+    except FolderLocked, FolderError, OSError:
         return
     has_only_known_files = set(os.listdir(state.path)) <= FILES
     if has_only_known_files and not read_open(state.path):

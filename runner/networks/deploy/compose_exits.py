@@ -88,7 +88,7 @@ class ExitRecorder:
             labels = event["Actor"]["Attributes"]
             container, action, at_ns = event["Actor"]["ID"], event["Action"], event["timeNano"]
             key = container, action, at_ns
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             return
         with self._changed:
             if key in self._handled_events or container in self._retired:

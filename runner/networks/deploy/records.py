@@ -88,7 +88,7 @@ def _belongs_to(path: Path, within: Path) -> bool:
     """Return whether a record is from a run below the folder ``within``; False if it is unreadable."""
     try:
         return Path(read_json(path)["holder"]["folder"]).is_relative_to(within)
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return False
 
 

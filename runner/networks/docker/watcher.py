@@ -41,7 +41,7 @@ class ExitEvents:
             event = json.loads(line)
             attributes = event["Actor"]["Attributes"]
             name, action, at_ns = attributes["name"], event["Action"], event["timeNano"]
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             return
         # Ignore an event that is not newer than the container's latest. For an unknown container the default
         # is the event's own time, so its events are ignored too.
@@ -131,7 +131,7 @@ class ContainerWatcher:
             }
             if changed_ids:
                 self._changed(changed_ids)
-        except (NetworkError, ConnectionError):
+        except NetworkError, ConnectionError:
             return False
         self._known_ids |= changed_ids
         return True

@@ -130,7 +130,7 @@ def read_listing(listing: bytes) -> Inventory:
     try:
         groups = {name: _Entry.model_validate(entry) for name, entry in json.loads(listing).items()}
         variables = groups.pop("_meta").hostvars
-    except (ValueError, AttributeError, KeyError, RecursionError):
+    except ValueError, AttributeError, KeyError, RecursionError:
         raise InventoryError(f"it is not the output of '{PROGRAM} --list': save that output again") from None
     parents: dict[str, list[str]] = defaultdict(list)
     memberships: dict[str, list[str]] = defaultdict(list)

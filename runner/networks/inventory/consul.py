@@ -66,7 +66,7 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
             _machine(node, datacenter, entries, wanted)
             for (datacenter, node), entries in entries_by_node.items()
         ]
-    except (AttributeError, TypeError):
+    except AttributeError, TypeError:
         raise InventoryError(
             "the server does not look like Consul: its node entries have an unexpected format"
         ) from None
@@ -216,7 +216,7 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
         except (OSError, http.client.HTTPException) as error:
             reason = getattr(error, "reason", None) or error
             raise InventoryError(REGISTRY.text(f"the server does not respond: {reason}")) from None
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             raise InventoryError("the server does not look like Consul: its response is not JSON") from None
     raise AssertionError("unreachable: the last attempt returns or raises")
 

@@ -60,7 +60,7 @@ def machines(text: bytes, wanted: TerraformState) -> list[Machine]:
     """Parse a state and return the machines that ``wanted`` selects. Raises InventoryError."""
     try:
         return _machines(list(_resources(_root(text))), wanted)
-    except (AttributeError, TypeError):
+    except AttributeError, TypeError:
         raise InventoryError("the state's resources are not in the format of Terraform or OpenTofu") from None
 
 
@@ -146,7 +146,7 @@ def _root(text: bytes) -> Mapping[str, Any]:
     """Return the root module, or an empty mapping for an empty state."""
     try:
         data = json.loads(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         data = None
     # The output of ``show -json`` has ``format_version``; a raw state file has ``lineage`` instead.
     if not isinstance(data, dict) or ("format_version" not in data and "lineage" not in data):

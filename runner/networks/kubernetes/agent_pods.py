@@ -28,7 +28,7 @@ from runner.networks.kubernetes.formatting import join_names
 from runner.networks.kubernetes.host_probe import HostProbes, dial_failure
 
 NAMESPACE = "seatrial"
-IMAGE = "python:3.13-slim"
+IMAGE = "python:3.15-slim"
 RUN = "seatrial.dev/run"
 """The label that identifies a run's pods."""
 APP, AGENT = "app.kubernetes.io/name", "seatrial-agent"

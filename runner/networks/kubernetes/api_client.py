@@ -351,7 +351,7 @@ class Cluster:
         """Convert an error response to an ApiError, with a remedy for failed authentication or RBAC."""
         try:
             detail = str(json.loads(body)["message"])
-        except (ValueError, KeyError, TypeError):
+        except ValueError, KeyError, TypeError:
             detail = body.decode(errors="replace")[:300] or f"status {status}"
         scope = f" in namespace '{namespace}'" if namespace else ""
         if status == 401:

@@ -64,7 +64,7 @@ class _ExecTransport:
         """
         try:
             leftovers = heal_and_list_leftovers(lambda: self.agents.heal(self.host), self.run, within_s)
-        except (NetworkError, ValueError, AttributeError):
+        except NetworkError, ValueError, AttributeError:
             return [
                 f"the agent on {self.host} does not respond: its faults are healed when its lease expires"
             ]

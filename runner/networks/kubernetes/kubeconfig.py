@@ -139,7 +139,7 @@ def _files() -> dict[str, Mapping[str, Any]]:
             raise NetworkError(f"the kubeconfig {file} cannot be read: {error.strerror}") from None
         except yaml_size.TooLarge as error:
             raise NetworkError(f"the kubeconfig {file} cannot be read: {error}") from None
-        except (yaml.YAMLError, ValueError):
+        except yaml.YAMLError, ValueError:
             document = "invalid YAML"  # rejected below, like any other value that is not a mapping
         if document is not None and not isinstance(document, dict):
             raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG")
@@ -156,7 +156,7 @@ def _entries_by_name(kind: str) -> dict[str, Any]:
             for entry in document.get(kind) or ():
                 # An entry of ``users`` is {name: …, user: {…}}, and likewise for ``contexts``.
                 entries.setdefault(str(entry["name"]), dict(entry.get(kind.removesuffix("s")) or {}))
-        except (AttributeError, KeyError, TypeError, ValueError):
+        except AttributeError, KeyError, TypeError, ValueError:
             raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG") from None
     return entries
 

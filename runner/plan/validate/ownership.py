@@ -98,6 +98,6 @@ def _targets_all(plan: Plan, step: Step) -> bool:
     pool = Pool(plan.nodes, random.Random(plan.seed), network.quorum, absent=absent, units=network.units)
     try:
         targets = step.fault.choose(pool).targets
-    except (ChoiceError, Undecided):
+    except ChoiceError, Undecided:
         return False
     return not _has_voter(plan, {*pool.names} - {*targets, *absent}, 0.0)

@@ -501,6 +501,6 @@ def _running_targets(
     pool = Pool(plan.nodes, rng=Random(0), quorum=plan.scenario.network.quorum, hits=step_targets)
     try:
         chosen = select(predicate, pool, avoid_busy=False)
-    except (ChoiceError, Undecided, times.TimeError):
+    except ChoiceError, Undecided, times.TimeError:
         return ()
     return tuple(node for node in chosen if node in running)

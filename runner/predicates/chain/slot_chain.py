@@ -16,7 +16,7 @@ from runner.evidence.finality.blocks.block_ledger import Ledger
 from runner.evidence.finality.blocks.points import EMPTY, Point
 from runner.evidence.observed.fact_history import FactHistory
 from runner.evidence.observed.layers import SLOT
-from runner.evidence.observed.time_series import Series, Value
+from runner.evidence.observed.time_series import Series
 
 HEAD, PARENT, PROPOSER = "head", "parent", "proposer"
 LATE = 0.75
@@ -208,6 +208,8 @@ class SlotChains:
             self._blocks[slot, root] = Block(slot, root, first_seen, parent, proposer_index)
         return self._blocks[slot, root]
 
-    def _with_head(self, series: Mapping[str, Series[Value]], fact: str, node: str, t: float) -> Value | None:
+    def _with_head[Value](
+        self, series: Mapping[str, Series[Value]], fact: str, node: str, t: float
+    ) -> Value | None:
         age_s = polled_at(self._memory, node, HEAD, t) - polled_at(self._memory, node, fact, t)
         return series[node].at(t) if node in series and abs(age_s) < self._memory.sample_s / 2 else None

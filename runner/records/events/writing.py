@@ -1,12 +1,10 @@
 """Journals events, with their fields checked by mypy against their declarations."""
 
 from collections.abc import Callable
-from typing import Any, ParamSpec, Protocol
+from typing import Any, Protocol
 
 from runner.records.events.base import Stamped
 from runner.records.events.union import kinds
-
-Fields = ParamSpec("Fields")
 
 
 class Write(Protocol):
@@ -16,7 +14,9 @@ class Write(Protocol):
         """Append the event. ``t`` defaults to the present time."""
 
 
-def emit(write: Write, event: Callable[Fields, Stamped], /, *_: Fields.args, **fields: Fields.kwargs) -> None:
+def emit[**Fields](
+    write: Write, event: Callable[Fields, Stamped], /, *_: Fields.args, **fields: Fields.kwargs
+) -> None:
     """Journal an event that the runner creates: ``emit(write, HealEvent, why="plan")``."""
     write(kinds(event)[0], **fields)
 

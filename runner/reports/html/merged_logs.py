@@ -294,6 +294,6 @@ def _json_fields(line: str) -> dict[str, Any]:
     for text in (line, with_last_string_closed, with_last_field_elided):
         try:
             return dict(json.loads(text))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             continue
     return {}

@@ -5,12 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from runner.scenario.document.yaml_parser import Document
 from runner.scenario.problems import Loc, value_at
-
-_T = TypeVar("_T")
 
 
 @dataclass(frozen=True)
@@ -44,7 +42,7 @@ class Edit:
             list(document.problems),
         )
 
-    def _moved(self, table: dict[Loc, _T]) -> dict[Loc, _T]:
+    def _moved[T](self, table: dict[Loc, T]) -> dict[Loc, T]:
         depth = len(self.loc)
         inner = {loc[depth:]: value for loc, value in table.items() if loc[:depth] == self.loc}
         return table | {(*self.parent, key, *loc): inner[loc] for key in self.entries for loc in inner}

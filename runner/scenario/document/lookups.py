@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeVar, cast
-
-_T = TypeVar("_T")
+from typing import cast
 
 
 class Lookups:
@@ -14,7 +12,7 @@ class Lookups:
     def __init__(self) -> None:
         self._results: dict[str, object] = {}
 
-    def once(self, key: str, look_up: Callable[[], _T]) -> _T:
+    def once[T](self, key: str, look_up: Callable[[], T]) -> T:
         """Return the result of the first lookup of ``key``, or raise its error."""
         if key not in self._results:
             try:
@@ -23,4 +21,4 @@ class Lookups:
                 self._results[key] = error
         if isinstance(result := self._results[key], Exception):
             raise result
-        return cast("_T", result)
+        return cast("T", result)

@@ -14,14 +14,12 @@ from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from string import ascii_lowercase
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import BaseModel, ValidationError
 
 from faults.fields import format_value
 from runner.scenario.problems import Loc, Report, UnknownName, misspelt, value_at
-
-Model = TypeVar("Model", bound=BaseModel)
 
 _SIDE_NAMES = tuple(ascii_lowercase)
 """The keys under which a partition validates a list of sides."""
@@ -47,7 +45,9 @@ _EXPECTED = {
 }
 
 
-def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what: str = "") -> Model | None:
+def validate_model[Model: BaseModel](
+    cls: type[Model], raw: Any, loc: Loc, report: Report, *, what: str = ""
+) -> Model | None:
     """Validate ``raw`` as ``cls``, and add every problem to ``report``.
 
     Invalid keys are dropped and validation is retried, so that one error does not hide errors from later

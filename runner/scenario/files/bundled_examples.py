@@ -49,7 +49,7 @@ def example_with(file: Path) -> str | None:
         # The scenarios that work with several drivers (``_PORTABLE``) are copied with the example ``local``.
         name = "local" if top_level in _PORTABLE else top_level
         return name if name in names() and relative in _files(top_level) else None
-    except (ValueError, IndexError, ExampleError):  # the file is not inside the folder, or no examples exist
+    except ValueError, IndexError, ExampleError:  # the file is not inside the folder, or no examples exist
         return None
 
 

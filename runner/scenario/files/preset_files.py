@@ -7,7 +7,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from faults.plugins import PluginError, source_of
 from faults.registry import Registry
@@ -16,7 +16,6 @@ from runner.scenario.document.parse_context import Context
 from runner.scenario.document.secrets import conceal_preset
 from runner.scenario.problems import Loc, Report, nearest_or_all
 
-Parsed = TypeVar("Parsed")
 SUFFIXES = (".yaml", ".yml", ".json")
 """Other files are not read, because error messages could disclose their content."""
 TEST_LEVELS = {
@@ -85,7 +84,7 @@ class PresetFile:
             self.report.add((), f"'{missing[0]}' is missing in the preset")
         return not missing
 
-    def parse(self, parser: Callable[[PresetFile], Parsed | None]) -> Parsed:
+    def parse[Parsed](self, parser: Callable[[PresetFile], Parsed | None]) -> Parsed:
         """Return the preset that ``parser`` reads. Raises ValueError if the file is invalid."""
         parsed = parser(self)
         if parsed is None or self.report.found:
@@ -102,7 +101,7 @@ def is_external(use: str, context: Context) -> bool:
     )
 
 
-def read_external(
+def read_external[Parsed](
     use: str, loc: Loc, context: Context, parser: Callable[[PresetFile], Parsed | None]
 ) -> Parsed | None:
     """Parse an external preset. If it is invalid, report its problems and return None.

@@ -44,7 +44,7 @@ def attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
     """Return class name → attribute → docstring for a module, or nothing if its source is unavailable."""
     try:
         tree = ast.parse(inspect.getsource(sys.modules[module]))
-    except (KeyError, OSError, TypeError):
+    except KeyError, OSError, TypeError:
         return {}
     docstrings: dict[str, dict[str, str]] = {}
     for cls in (node for node in tree.body if isinstance(node, ast.ClassDef)):

@@ -1,6 +1,6 @@
 module chaind
 
-go 1.23.2
+go 1.27
 
 require (
 	cosmossdk.io/core v0.11.3

@@ -203,7 +203,7 @@ class SearchHistory(GateHistory):
         try:
             search.run(most=3, within_s=None)
             code = SearchResult(search).exit_code
-        except (Interrupted, SearchError):
+        except Interrupted, SearchError:
             code = 4
         label, attempts = f"{self._label}: after {started}", read_history(path).entries.values()
         assert [entry.attempt.ending is not None for entry in attempts] == [True] * len(started), label

@@ -44,7 +44,7 @@ class Schema:
             schema._add_files(FileDescriptorSet.FromString(input_files.read_bytes(path)).file)
         except OSError as error:
             raise InvalidQuery(f"{path} cannot be read: {error.strerror}") from None
-        except (DecodeError, InvalidQuery):
+        except DecodeError, InvalidQuery:
             raise InvalidQuery(
                 f"{path} is not a complete descriptor set: create it with "
                 "'protoc --include_imports --descriptor_set_out=FILE'"

@@ -145,9 +145,9 @@ def test_gate_always_reaches_a_decision_that_obeys_its_rules_for_random_trial_ou
     silent = sum(not r.counts for r in done)
     if found.answer == "launch":
         assert silent <= definition.rules.allowed_inconclusive(definition.trials())
-        for tally in found.tallies:
-            assert tally.violated <= definition.rules.allowed_failures(tally.wanted)
-            assert not tally.undisturbed[1]
+        for counted in found.tallies:
+            assert counted.violated <= definition.rules.allowed_failures(counted.wanted)
+            assert not counted.undisturbed[1]
 
 
 @pytest.mark.parametrize(
