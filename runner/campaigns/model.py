@@ -60,6 +60,10 @@ class Series:
     compares: Design | None = field(default=None, kw_only=True)
     """How its trials compare the candidate with the previous version, if they do. With ``times`` 0, it
     runs only to confirm a suspicion."""
+    is_long: bool = field(default=False, kw_only=True)
+    """Whether its scenario has ``watch``, so that one of its trials lasts as long as the gate."""
+    overloads_host: bool = field(default=False, kw_only=True)
+    """Whether its trials saturate the machine, so that no other trial may be judged meanwhile."""
 
     def overrides(self, role: TrialRole | None = None) -> dict[str, str]:
         """Return the ``sets`` with the timeline for a role, by default the series' own."""
