@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-Design = Literal["periods", "halves"]
-"""How a trial gave both versions the same conditions: in adjacent periods, or side by side."""
+Design = Literal["periods", "halves", "peaks"]
+"""How a trial gave both versions the same conditions: in adjacent periods, side by side, or in overloads."""
 Kind = Literal["pace", "service", "cost", "leak", "peers", "answers", "errors", "metrics"]
 Status = Literal["different", "suspected", "accepted", "listed", "same", "not compared"]
 """``different`` refuses a release, and ``suspected`` needs another trial. The others prevent no launch."""
@@ -32,6 +32,8 @@ class Measure:
     """Whether it depends on the node alone, so that nodes side by side show it better than periods do."""
     is_erratic: bool = False
     """Whether chance can multiply it, as when a starting node misses an election. Then its best counts."""
+    is_capacity: bool = False
+    """Whether less is worse. Its ``floor`` is then the smallest loss that matters."""
 
 
 MEASURES: Mapping[str, Measure] = {
@@ -41,6 +43,9 @@ MEASURES: Mapping[str, Measure] = {
     "tail_latency": Measure("service", "tail latency", "ms", 50, 5),
     "failed_writes": Measure("service", "failed writes", "%", 1),
     "never_included": Measure("service", "writes never included", "%", 1),
+    "peak_writes": Measure("service", "peak writes", "/s", 5, 1, is_capacity=True),
+    "peak_reads": Measure("service", "peak reads", "/s", 5, 1, is_capacity=True),
+    "largest_value": Measure("service", "largest value", "KiB", 0.06, 0.0625, is_capacity=True),
     "cpu": Measure("cost", "CPU", "% of a core", 0.5, 0.2),
     "traffic": Measure("cost", "traffic", "kB/s", 1, 0.1),
     "disk_growth": Measure("cost", "disk growth", "kB/s", 1, 0.2),
@@ -55,7 +60,7 @@ MEASURES: Mapping[str, Measure] = {
     "thread_leak": Measure("leak", "growth of threads", "threads/min", 5, is_local=True),
     "lost_peers": Measure("peers", "peers not regained", "peers", 1),
 }
-"""By the name that a waiver gives. More is worse in all of them."""
+"""By the name that a waiver gives. More is worse, except in a capacity."""
 ANSWER, ERROR_LINE, METRIC = "answer", "error_line", "metric"
 """The measures of a ``Change``."""
 
@@ -142,7 +147,8 @@ class Comparison:
     floor: float | None = field(default=None, kw_only=True)
     """The smallest excess that counted, in ``unit``: the measure's own floor, or the measured noise."""
     size: float | None = None
-    """What a waiver must accept: the ``ratio``, or else the excess in ``unit``. None for a ``Change``."""
+    """What a waiver must accept: the ``ratio``, its inverse for a capacity, or else the excess in ``unit``.
+    None for a ``Change``."""
     fields: tuple[str, ...] = ()
     """The fields of an answer that changed in a way that refuses. Among them, "" is the whole answer."""
     trials: tuple[str, ...] = field(default=(), compare=False)

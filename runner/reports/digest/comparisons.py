@@ -163,7 +163,7 @@ def _figure(one: Record) -> str:
 
 def _below_floor(one: Record) -> str:
     """Say why a large ratio is no difference; empty for other comparisons."""
-    if one["status"] != "same" or (one["ratio"] or 0) < FACTOR:
+    if one["status"] != "same" or one["ratio"] is None or one["size"] < FACTOR:
         return ""
     return f"only {_excess(one)} (floor: {_amount(_number(one['floor']), one)})"
 
@@ -199,6 +199,8 @@ def _ratio(one: Record) -> str:
     low, high = (f"{value:.1f}" for value in one["ratio_range"] or (one["ratio"],) * 2)
     if one["previous"] < (MEASURES[one["measure"]].least or 0):
         return f"at least {ratio}×"
+    if MEASURES[one["measure"]].is_capacity and one["ratio"] < _NARROW:
+        return f"1/{one['size']:.0f}"
     return f"{ratio}×" if low == high == ratio else f"{ratio}× ({low}–{high})"
 
 
