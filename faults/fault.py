@@ -242,11 +242,19 @@ class Fault(Values):
         """Return the request that the step sends to its targets, if any."""
         return None
 
+    def overload(self) -> Any:
+        """Return the overload that the step puts on the network, if any."""
+        return None
+
     def longest_wait_s(self) -> float:
         """Return the longest duration in seconds of a step that runs outside the agents, such as an activity.
         It is 0 for other faults.
         """
         return 0.0
+
+    def assumed_wait_s(self) -> float:
+        """Return the duration that ``plan`` assumes for such a step. Default: the longest."""
+        return self.longest_wait_s()
 
     def plan_headline(self, format_names: Callable[[Iterable[str]], str]) -> str:
         """Describe the fault for ``plan``. Default: empty, which lists the fields."""

@@ -46,7 +46,9 @@ def _version_charts(folder: Path, gate: Mapping[str, Any]) -> dict[str, Any]:
     from runner.reports.html.version_charts import version_charts
 
     charts = {}
-    comparing = {series["name"] for series in gate["series"] if series.get("compares")}
+    comparing = {
+        series["name"] for series in gate["series"] if series.get("compares") in ("periods", "halves")
+    }
     for name in (trial["run"] for trial in gate["trials"] if trial["series"] in comparing and trial["run"]):
         run = folder / TRIALS / name
         if comparison := (read_verdict(run) or {}).get("comparison"):

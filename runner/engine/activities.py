@@ -1,4 +1,4 @@
-"""Schedules a run's Chaos Toolkit activities and probes and its admin requests, and journals their results.
+"""Runs and journals Chaos Toolkit activities and probes, admin requests and overloads.
 
 Activities run in a worker process (``activity_process``). The timeline never blocks on them; the end of the
 run waits for the scenario's rollbacks.
@@ -16,7 +16,8 @@ from typing import Any, Protocol
 from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
 from runner.engine.activity_process import ActivityProcess, Reply
 from runner.engine.admin_requests import AdminRequests
-from runner.engine.interfaces import EventLoop, Timeline
+from runner.engine.interfaces import Timeline
+from runner.engine.overload.steps import OverloadContext, OverloadSteps
 from runner.engine.request_steps import RequestSteps
 from runner.judge.signals.expressions import probes
 from runner.networks.agents.link import LinkError
@@ -37,7 +38,7 @@ ALL = "*"
 ENDED_WITHIN_S = 3.0
 
 
-class ActivityContext(EventLoop, Timeline, Protocol):
+class ActivityContext(OverloadContext, Timeline, Protocol):
     """The parts of a run that activities use."""
 
     @property
@@ -88,6 +89,7 @@ class Activities:
         }
         self._process = ActivityProcess(settings, log, live.clock, put, run=run_folder)
         self._requests: RequestSteps = RequestSteps(live, AdminRequests(live.driver, Path(scenario.folder)))
+        self._overloads = OverloadSteps(live, scenario)
         probe_activities = probes(scenario)
         # Stagger the probes evenly over one polling interval.
         self._probes = [
@@ -217,6 +219,10 @@ class Activities:
                 self._started_at[occurrence.name] = self._live.clock.now()
                 callback = partial(self._on_activity_result, occurrence.name, occurrence.step)
                 self._requests.start(occurrence.name, request, occurrence.chosen.targets, callback)
+            elif is_starting and (overload := occurrence.fault.overload()):
+                self._started_at[occurrence.name] = self._live.clock.now()
+                callback = partial(self._on_activity_result, occurrence.name, occurrence.step)
+                self._overloads.start(occurrence, overload, callback)
 
     def has_left(self, node: str) -> bool:
         """Return whether a request has asked a node to leave, and none has brought it back."""
@@ -230,6 +236,7 @@ class Activities:
     def poll_probes(self) -> None:
         """Run the probes that are due and not already in flight, and collect finished requests."""
         self._requests.poll()
+        self._overloads.poll()
         now = self._live.clock.now()
         for probe in self._probes:
             if probe.requested_at is None and now >= probe.due:
@@ -313,6 +320,7 @@ class Activities:
         Unfinished ``request`` steps are undone first, and the worker process is stopped at the end.
         """
         self._ended = True
+        self._overloads.cancel()
         failures = self._undo_requests()
         # Rollbacks run only if the activities passed validation before the run.
         if self._checked:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from faults.agent.workload.key_read_back import MANY_KEYS_S, OPTIONAL_S
+from faults.agent.workload.keys import key_text
 from faults.agent.workload.number_ranges import format_ranges
 from faults.fault import Pool
 from faults.fields import Targets
@@ -51,6 +52,7 @@ REPORT_DELAY_S = 2.0
 """The longest time from an operation's response to the event that reports it."""
 HEIGHTS = ("finalized", "height", "head")
 """Facts that give the first height to read, most reliable first."""
+REORG_MARGIN = 6
 COMPLETE = ("plan", "end", "decided")
 """End reasons after which writes are read back; an interrupted run skips the read-back."""
 
@@ -73,7 +75,7 @@ class WorkloadController:
     """Controls a run's workloads, which run inside the agents and end with them."""
 
     def __init__(self, live: WorkloadContext, scenario: Scenario, run: str, seed: int) -> None:
-        self._live, self._run, self._seed = live, run, seed
+        self._live, self._run, self.seed = live, run, seed
         self._loads, self._folder = scenario.workload, Path(scenario.folder)
         self._heights: dict[str, int] = {}
         self._running_by_id: dict[str, RunningWorkload] = {}
@@ -120,13 +122,21 @@ class WorkloadController:
 
         ``nodes`` has a sample's entry for each node. Its first fact among ``HEIGHTS`` gives the height.
         """
-        for name, entry in nodes.items():
-            facts = entry.get("facts") or {}
-            value = next((facts[fact] for fact in HEIGHTS if facts.get(fact) is not None), None)
-            # The fact is a height, or a block as [height, hash].
-            height = value[0] if isinstance(value, list | tuple) else value
-            if isinstance(height, int):
-                self._heights[name] = height
+        self._heights |= _heights({name: entry.get("facts") or {} for name, entry in nodes.items()})
+
+    def lowest_height(self, facts: Mapping[str, Mapping[str, Any]]) -> int:
+        """Return the height at which to search for the writes that follow these facts of the nodes."""
+        return max(self._first_height(), min(_heights(facts).values(), default=0) - REORG_MARGIN)
+
+    def latest_writes(self) -> dict[str, tuple[str, int]]:
+        """Return the key and number of an acknowledged write of each workload that has unique keys."""
+        writes = {}
+        for workload in (one for one in self.running() if one.acked and not one.load.register):
+            node, ranges = next(iter(workload.acked.items()))
+            number, _ = next(parse_ranges(ranges[-1]))
+            key = key_text(workload.prefix, (workload.senders.index(node), number))
+            writes[workload.load.name] = key.decode(), number
+        return writes
 
     def _relay_acknowledged_keys(self) -> None:
         """Send each writer's newest acknowledged key to the agents, so that other hosts can read it back.
@@ -234,7 +244,7 @@ class WorkloadController:
     def select_nodes(self, targets: Targets) -> tuple[str, ...]:
         """Return the nodes that a workload's ``to`` or ``at`` selects."""
         nodes = tuple(self._live.driver.nodes)
-        pool = Pool(nodes=nodes, rng=random.Random(self._seed), quorum=self._live.driver.network.quorum)
+        pool = Pool(nodes=nodes, rng=random.Random(self.seed), quorum=self._live.driver.network.quorum)
         return select(targets, pool, avoid_busy=False)
 
     def _start_streams(
@@ -259,7 +269,7 @@ class WorkloadController:
             every=workload.every,
             timeout=workload.timeout,
             at=self._live.clock.to_monotonic(workload.at),
-            seed=self._seed,
+            seed=self.seed,
             **requests.load(workload, nodes, self._first_height(), first_numbers),
         )
 
@@ -268,11 +278,11 @@ class WorkloadController:
 
         Raises LinkError, NetworkError.
         """
-        for workload in self._running():
+        for workload in self.running():
             if node in workload.nodes:
                 self._hand_over(workload, node)
 
-    def _running(self) -> Iterable[RunningWorkload]:
+    def running(self) -> Iterable[RunningWorkload]:
         """Return each running workload once, although it may have several IDs."""
         return {id(workload): workload for workload in self._running_by_id.values()}.values()
 
@@ -300,7 +310,7 @@ class WorkloadController:
         """
         refused, self._refused = self._refused, set()
         requests = WorkloadRequests(self._live.driver, self._folder)
-        for workload in self._running():
+        for workload in self.running():
             for node in refused & workload.headers.keys():
                 try:
                     changed = requests.headers(workload.load, node) != workload.headers[node]
@@ -384,7 +394,7 @@ class WorkloadController:
             self._poll()
             meanwhile()
 
-        for workload in self._running():
+        for workload in self.running():
             if not (find := workload.load.find):
                 continue
             name = workload.load.name
@@ -416,7 +426,7 @@ class WorkloadController:
         # The read-back needs current credentials, but a node that gets no writes has had no chance to
         # reject stale ones. So check every node that uses headers, as if it had rejected them.
         self._refused = {
-            node for running in self._running() for node, headers in running.headers.items() if any(headers)
+            node for running in self.running() for node, headers in running.headers.items() if any(headers)
         }
         if self._refused:
             with suppress(LinkError):
@@ -520,6 +530,17 @@ class WorkloadController:
         self._live.if_reachable(self._live.lease.renew_if_due)
         if self._live.stop.is_requested or self._live.agent_lost:
             raise _Interrupted
+
+
+def _heights(facts_by_node: Mapping[str, Mapping[str, Any]]) -> dict[str, int]:
+    heights = {}
+    for name, facts in facts_by_node.items():
+        value = next((facts[fact] for fact in HEIGHTS if facts.get(fact) is not None), None)
+        # The fact is a height, or a block as [height, hash].
+        height = value[0] if isinstance(value, list | tuple) else value
+        if isinstance(height, int):
+            heights[name] = height
+    return heights
 
 
 def _undecided(workload: RunningWorkload) -> dict[str, str]:

@@ -138,7 +138,7 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
     The details are its twins (second nodes with a validator's keys), its own schedule if it has one
     (``timed``), or its random values. A Chaos Toolkit activity has no targets, and so no lines.
     """
-    if occurrence.fault.toolkit_activity():
+    if occurrence.fault.toolkit_activity() or occurrence.fault.overload():
         return []
     lines = _describe_sides(occurrence.chosen, plan)
     if twins := occurrence.fault.twin_pairs(plan.nodes):

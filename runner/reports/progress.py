@@ -200,7 +200,7 @@ class ProgressReporter:
         starts: list[Event] = [step for step in steps if _is_near(step.get("start"), due)]
         ends = [step for step in steps if _is_near(step.get("end"), due) and step not in starts]
         # Activities and requests report their own end.
-        return starts, [step for step in ends if step.get("kind") not in ("activity", "request")]
+        return starts, [step for step in ends if step.get("kind") not in ("activity", "request", "overload")]
 
     def _await_evidence(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
         """Start to collect the evidence that a step's fault became active (``began``) or healed at ``at``.
@@ -571,6 +571,8 @@ def _describe_step(step: Event, state: RunState) -> str:
         return f"{kind}, skipped in this control trial"
     if step.get("kind") == "activity":
         return "an activity begins"
+    if step.get("kind") == "overload":
+        return kind
     sides = step.get("sides") or {}
     if sides:
         # Targets on none of the partition's sides, such as an isolated node, are named before the colon.

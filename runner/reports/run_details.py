@@ -71,7 +71,9 @@ def _fault_cells(row: Verdict) -> tuple[str, ...]:
     intervals = row.get("intervals", ())
     (effect, _), (heal, _) = evidence_cells(row)
     lags = [interval["leaked_s"] for interval in intervals if interval.get("leaked_s") is not None]
-    targets = "–" if row.get("kind") == "activity" else count(len(row.get("targets", ())), "node")
+    targets = (
+        "–" if row.get("kind") in ("activity", "overload") else count(len(row.get("targets", ())), "node")
+    )
     repeats = f" ×{len(intervals)}" if len(intervals) > 1 else ""
     return fault_label(row), targets, effect, heal + repeats, format_duration(max(lags, default=None))
 
@@ -122,7 +124,7 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
     ``row`` is the fault's entry in the verdict. Its ``effective`` is None unless the effect was verified or
     disproved, and it has no ``intervals`` if the fault never began.
     """
-    is_action = row.get("kind") in ("activity", "request")
+    is_action = row.get("kind") in ("activity", "request", "overload")
     if is_action and row.get("effective") is None and row.get("intervals"):
         # It began but did not succeed. For these steps, ``healed`` means only that they ended. Their effects
         # are unknown, so that is not shown as a heal.

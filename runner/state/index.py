@@ -100,6 +100,7 @@ class JournalIndex(Timeline):
     lapses: list[evidence.LapsedEvent] = field(default_factory=list)
     monitor_gaps: list[tuple[float, float]] = field(default_factory=list)
     """The time ranges without heartbeats because the monitor process was not running."""
+    overloads: list[workloads.OverloadEvent] = field(default_factory=list, kw_only=True)
     stalls: list[evidence.HostStallEvent] = field(default_factory=list)
     problems: list[node_events.ProblemEvent] = field(default_factory=list)
     triggers: list[run.TriggerEvent] = field(default_factory=list)
@@ -427,6 +428,11 @@ class JournalIndex(Timeline):
 
     def _interim_read_back(self, event: workloads.InterimReadBackEvent) -> None:
         workload_reads.record_interim_read_back(self.loads, event)
+
+    def _overload(self, event: workloads.OverloadEvent) -> None:
+        self.overloads.append(event)
+        for load in self.loads.values():
+            load.overloads.append(event)
 
     def _sought(self, event: workloads.SoughtEvent) -> None:
         workload_reads.record_read_back_end(self.loads, event, self.model_timeline)

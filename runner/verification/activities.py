@@ -74,7 +74,7 @@ def describe_activity(event: ActivityEvent) -> str:
     detail = f": {event['why']}" if event.get("why") else ""
     status = str(event["status"])
     if status == "succeeded":
-        return f"succeeded{duration}{_output(event.get('output'))}"
+        return f"succeeded{duration}{_output(event.get('output')) or detail}"
     if status == "timeout":
         return str(event.get("why") or f"the activity timed out{duration}")
     if status == "unfinished":

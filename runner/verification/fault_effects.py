@@ -106,7 +106,7 @@ def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval)
     if occurrence.kind == "request" and occurrence.name in index.activities:
         # A request's record has the time at which it began.
         return index.activities[occurrence.name].get("from") or interval.start
-    if occurrence.kind == "activity":  # the agents apply no change for a Chaos Toolkit activity
+    if occurrence.kind in ("activity", "overload"):  # the agents apply no change for these
         return interval.start
     change = index.model_timeline.near(interval.start)  # the agents' change that was scheduled for then
     return change.at if change else interval.start

@@ -16,6 +16,7 @@ from math import ceil, inf, log2
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
+from runner.records.events.workloads import OverloadEvent
 from runner.workload.bitset import Bitset
 from runner.workload.executions import Executions
 from runner.workload.lookups import Controls, Reads
@@ -380,6 +381,7 @@ class WorkloadHistory:
     register_evidence: dict[type, Any] = field(default_factory=dict)
     """The cached evidence of ``linearizable``, by the predicate's class."""
     interim_read_backs: list[InterimReadBack] = field(default_factory=list, kw_only=True)
+    overloads: list[OverloadEvent] = field(default_factory=list, kw_only=True)
     unwaived: dict[str, Mapping[str, WritesByStream]] = field(default_factory=dict, kw_only=True)
     """The cached writes of each kind of damage that no waiver of a step covers, by reader."""
 

@@ -99,6 +99,7 @@ class Monitor:
             "acknowledged": self._workloads.ask,
             "seek": self._workloads.ask,
             "drop": self._workloads.ask,
+            **dict.fromkeys(("overload", "recall", "relieve"), self._workloads.load),
         }
 
     def close(self) -> None:

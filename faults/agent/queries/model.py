@@ -241,12 +241,12 @@ class Entry:
             return read_call(self.node, described)
         if described.get("subscribe") is not None:
             return _read_subscription(self.node, described)
-        # A response that is filtered by line prefixes (``keep``) may exceed the default size limit.
-        return read_request(self.node, described, most=LARGE if self._keep else None)
+        # A block, or a response that is filtered by line prefixes (``keep``), may exceed the default limit.
+        return read_request(self.node, described, most=LARGE if self._keep or self.by_height else None)
 
 
 LARGE = 8 << 20
-"""The maximum size in bytes of a response that is filtered by ``keep``."""
+"""The maximum size in bytes of a block, or of a response that is filtered by ``keep``."""
 
 
 def substitute_height(value: Any, height: int | str) -> Any:

@@ -50,6 +50,7 @@ class CommandTransport:
         """
         template, random_word = self._command, self._random_words.of(*asked)
         _, request_number = asked
+        key = self._random_words.key(key, request_number)
         argv = tuple(substitute(text, key, request_number, random_word) for text in template.argv)
         self._waiting.append((asked, NodeCommand(template.node, argv, template.env, template.cwd), until))
         self._start_queued()

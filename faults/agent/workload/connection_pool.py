@@ -165,7 +165,7 @@ class Connection:
             self._pool.broken(self, "reset")
             return
         is_first_read = self._response is None
-        response = self._response = self._response or Response(MAX_BODY)
+        response = self._response = self._response or Response(self._pool.max_response_bytes)
         try:
             complete = response.feed(data) if data else response.end()
         except MalformedResponse as error:
@@ -209,6 +209,7 @@ class Pool:
         self.loop, self._nodes = loop, nodes
         self._endpoint = endpoint
         self._max_connections = max_connections
+        self.max_response_bytes = endpoint.max_response_bytes or MAX_BODY
         self.on_response, self._failed = on_response, failed
         self.header_cache: dict[bytes, tuple[int, int]] = {}
         """Response headers with a Content-Length → status and total response size in bytes."""

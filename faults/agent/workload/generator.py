@@ -19,14 +19,17 @@ from faults.agent.workload.evm.transport import EvmTransport
 from faults.agent.workload.found_keys import FoundKeys
 from faults.agent.workload.key_read_back import KeyReadBack
 from faults.agent.workload.keys import MAX_FANOUT, Key, KeyFinder, validate_prefix
+from faults.agent.workload.large_values import words_of
 from faults.agent.workload.lookup_controls import Control, Lookup
 from faults.agent.workload.outcomes import DONE, Outcome, value_of
+from faults.agent.workload.program_transport import ProgramTransport
 from faults.agent.workload.read_after_write import Reader, Reads
 from faults.agent.workload.register_client import RegisterClient
 from faults.agent.workload.request_stream import Stream
 from faults.agent.workload.request_template import RandomWords
 from faults.agent.workload.scheduler import RequestScheduler
-from faults.agent.workload.transports import TransportFactory
+from faults.agent.workload.shared_transport import GUEST, SharedTransport
+from faults.agent.workload.transports import Done, TransportFactory
 
 _REPORT_INTERVAL_S = 1.0
 _TIMEOUT_CHECK_S = 0.1
@@ -62,9 +65,11 @@ class Workload:
         self._timeout = request.seconds("timeout", 5.0)
         self._router, self._pressure = QueryRouter(loop, nodes), CpuPressure()
         self._seed = int(request.number("seed", default=0, least=-(2**63), most=2**64))
-        words = RandomWords(self._seed)
+        words = words_of(self._seed, fields.get("grows"))
         self._transports = TransportFactory(loop, nodes, words, self._prefix, most)
         self._streams: list[Stream] = []
+        self._shared: dict[str, SharedTransport] = {}
+        """Node → the latest overload that has used its client."""
         self._chain_readers: list[ChainReader] = []
         self._execution_readers: dict[str, ExecutionReader] = {}
         self._stopped_at = float("inf")
@@ -131,7 +136,8 @@ class Workload:
     def _create_key_finder(self, spec: Mapping[str, Any]) -> KeyFinder:
         """Create the finder of keys in blocks. If a value is expected, it also verifies the payload."""
         value, encoding = value_of(spec), spec.get("coded")
-        if value is None or value.text == "$key":  # there is no payload besides the key itself
+        is_only_key = value is not None and value.text == "$key" and not self._transports.words.are_large
+        if value is None or is_only_key:
             return KeyFinder(self._prefix, encoding)
         return KeyFinder(self._prefix, encoding, lambda key: self._transports.fill(key, value.text).encode())
 
@@ -157,6 +163,9 @@ class Workload:
 
         def on_response(key: Key, at: float, outcome: Outcome) -> None:
             """Record an outcome, and pass an acknowledged key to any readers and lookup self-tests."""
+            if key[0] == GUEST:
+                self._shared[node].settle(key[1], at, outcome)
+                return
             record_outcome(key, at, outcome)
             if outcome is DONE and (readers or controls):
                 self._look_up(key, node, self._fanout)
@@ -181,6 +190,27 @@ class Workload:
             raise Refused(
                 f"node {node}: a stream must start at a valid request number, not {first_number!r:.50}"
             )
+
+    def share(self, node: str, words: RandomWords, done: Done) -> SharedTransport | None:
+        """Return a transport through a node's program or EVM client, if it runs here. Raises Refused."""
+        client = next(
+            (one.transport for one in self._streams if one.node == node and one.sent < one.end), None
+        )
+        if isinstance(client, EvmTransport):
+            write = client.write_large if words.are_large else client.write_extra
+        elif isinstance(client, ProgramTransport):
+            write = client.write
+        else:
+            return None
+        if node in self._shared and not self._shared[node].is_closed:
+            raise Refused(f"node {node}: another overload is using the client")
+        self._shared[node] = SharedTransport(write, words, done)
+        return self._shared[node]
+
+    def learn_from(self, other: Workload) -> None:
+        """Recognise a missing key as the self-tests of another workload with the same ``find`` have shown."""
+        self._find_lookup.not_found |= other._find_lookup.not_found
+        self._find_lookup.exit_means_missing &= other._find_lookup.exit_means_missing
 
     def _look_up(self, key: Key, writer: str, fanout: int) -> None:
         """Read an acknowledged key at ``fanout`` nodes, and offer it to the lookup self-tests."""

@@ -16,6 +16,7 @@ from faults.agent.worker.event_loop import MonitorLoop
 from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload import number_ranges
 from faults.agent.workload.generator import Workload
+from faults.agent.workload.overload.requests import Overloads
 from faults.agent.workload.scheduler import RequestScheduler
 
 _MAX_CONNECTIONS = 256
@@ -31,6 +32,7 @@ class WorkloadServer:
         self._nodes = WatchedNodes()
         self._scheduler = RequestScheduler(loop)
         self._workloads: dict[str, Workload] = {}
+        self._overloads = Overloads(loop, self._nodes, self._scheduler, self._workloads)
         self._nodes.on_change(self._on_namespaces_replaced)
         self._handlers: dict[str, Callable[[Request], None]] = {
             "nodes": self._do_nodes,
@@ -40,6 +42,9 @@ class WorkloadServer:
             "acknowledged": self._do_acknowledged,
             "seek": self._do_seek,
             "drop": self._do_drop,
+            "overload": self._overloads.send,
+            "recall": self._overloads.recall,
+            "relieve": self._do_relieve,
         }
 
     def _handle_line(self, line: bytes) -> None:
@@ -128,8 +133,14 @@ class WorkloadServer:
             workload.close()
         request.ok({})
 
+    def _do_relieve(self, request: Request) -> None:
+        """End all overloads at once."""
+        self._overloads.close()
+        request.ok({})
+
     def close(self) -> None:
         """Close all workloads and release their resources."""
+        self._overloads.close()
         for workload in self._workloads.values():
             workload.close()
         self._scheduler.close()

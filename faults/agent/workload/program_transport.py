@@ -29,6 +29,7 @@ from faults.agent.queries.model import NodeCommand, read_command
 from faults.agent.worker.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.keys import Key
+from faults.agent.workload.large_values import MAX_RESPONSE_BYTES
 from faults.agent.workload.outcomes import (
     ACCEPTED_ONLY,
     DONE,
@@ -101,6 +102,10 @@ class ProgramTransport:
         """The (deadline, wire key) of each request written to stdin. A wire key is the key as text."""
         self._unsent: deque[tuple[Key, bytes, bytes, float]] = deque()
         """Requests not yet written to stdin: (request key, wire key, line, deadline)."""
+        self._rest_of_line = b""
+        """The end of a request that was too long for the pipe."""
+        if words.are_large:
+            self.max_line = MAX_RESPONSE_BYTES
         self._failure = ClientFailure("the program was not ready")
         self._timer: MonitorTimer | None = loop.at(0.0, self._start)
 
@@ -139,12 +144,15 @@ class ProgramTransport:
 
         ``asked`` is the request's stream and number, ``key`` its key as text, and ``until`` its deadline.
         """
-        line = b"find %b\n" % key
         # Only a lookup transport has a function that compares values. Any other sends writes.
         if self._compare is None:
-            stream, number = asked
-            line = b"send %b %d %b\n" % (key, number, self._random_words.of(stream, number))
-        self._submit(asked, key, line, until)
+            self.write(asked, key, self._random_words.of(*asked), until)
+        else:
+            self._submit(asked, key, b"find %b\n" % key, until)
+
+    def write(self, asked: Key, key: bytes, word: bytes, until: float) -> None:
+        """Send a write with this word."""
+        self._submit(asked, key, b"send %b %d %b\n" % (key, asked[1], word), until)
 
     def _submit(self, request_key: Key, key: bytes, line: bytes, until: float) -> None:
         """Queue a request line, and write it at once if the program runs and no other line is queued."""
@@ -159,16 +167,19 @@ class ProgramTransport:
             self._loop.forget(self._stdin_fd)
             self._child.kill()
             return
-        while unsent:
-            request_key, wire_key, line, deadline = unsent[0]
+        while unsent or self._rest_of_line:
+            line = self._rest_of_line or unsent[0][2]
             try:
-                os.write(self._stdin_fd, line)  # writes below PIPE_BUF are atomic
+                written = os.write(self._stdin_fd, line)
             except BlockingIOError:
                 self._loop.change(self._stdin_fd, select.EPOLLOUT)
                 return
             except OSError:  # broken pipe: EPOLLERR follows
                 return
-            unsent.popleft()
+            was_begun, self._rest_of_line = bool(self._rest_of_line), line[written:]
+            if was_begun:
+                continue
+            request_key, wire_key, _, deadline = unsent.popleft()
             self._outstanding[wire_key] = request_key
             self._deadlines.append((deadline, wire_key))
         self._loop.change(self._stdin_fd, events=0)  # nothing is left, so stop waiting for writability
@@ -288,7 +299,7 @@ class ProgramTransport:
 
     def _release(self) -> None:
         """Forget the exited program, and close its pipes and pidfd."""
-        self._child = None
+        self._child, self._rest_of_line = None, b""
         for fd in (self._stdin_fd, self._pidfd, *self._pipes):
             self._loop.forget(fd)
             os.close(fd)

@@ -27,6 +27,8 @@ _WORD_COUNT, _WORD_LENGTH = 4093, 8
 class RandomWords:
     """Random words, the same for the same seed."""
 
+    are_large = False
+
     def __init__(self, seed: int) -> None:
         source = random.Random(seed)
         self._words = [
@@ -37,6 +39,10 @@ class RandomWords:
         """Return the random value that replaces the placeholder ``$word`` in a request."""
         # Two primes spread consecutive streams and numbers over the list.
         return self._words[(stream * 1021 + number * 1327) % _WORD_COUNT]
+
+    def key(self, text: bytes, number: int) -> bytes:
+        """Return the value of ``$key`` for a request's plain key."""
+        return text
 
 
 def substitute(text: str, key: bytes, number: int, word: bytes) -> str:

@@ -13,7 +13,7 @@ registers. These fields classify a response:
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from time import monotonic
 from typing import Any, Protocol
@@ -24,6 +24,7 @@ from faults.agent.workload.command_transport import CommandTransport
 from faults.agent.workload.connection_pool import Pool
 from faults.agent.workload.evm.transport import EvmTransport
 from faults.agent.workload.keys import Key, key_text
+from faults.agent.workload.large_values import MAX_RESPONSE_BYTES
 from faults.agent.workload.outcomes import DONE, UNKNOWN, UNSENT, Outcome, ResponseClassifier, value_of
 from faults.agent.workload.program_transport import ProgramTransport
 from faults.agent.workload.request_template import RandomWords, Template, substitute
@@ -64,7 +65,8 @@ class TransportFactory:
 
     def fill(self, key: Key, text: str) -> str:
         """Substitute a request's ``$key``, ``$word`` and ``$number`` in a text."""
-        return substitute(text, key_text(self.prefix, key), key[1], self.words.of(*key))
+        whole_key = self.words.key(key_text(self.prefix, key), key[1])
+        return substitute(text, whole_key, key[1], self.words.of(*key))
 
     def create(self, described: Mapping[str, Any], done: Done, *, finding: bool = False) -> Transport:
         """Create the transport that the settings ``described`` specify.
@@ -111,10 +113,15 @@ class HttpTransport:
             outcome = UNKNOWN if was_sent else UNSENT  # a request that was sent may have taken effect
             done(key, monotonic(), (outcome, reason))
 
+        def large_request(key: bytes, stream: int, number: int) -> bytes:
+            return template.filled(partial(fill, (stream, number)))
+
+        is_large = factory.words.are_large
+        query = replace(template.query, max_response_bytes=MAX_RESPONSE_BYTES) if is_large else template.query
         self._pool = Pool(
-            factory.loop, factory.nodes, template.query, factory.max_connections, on_response, on_failure
+            factory.loop, factory.nodes, query, factory.max_connections, on_response, on_failure
         )
-        self._request, self._send = template.request, self._pool.ask
+        self._request, self._send = large_request if is_large else template.request, self._pool.ask
         # The pool implements the other ``Transport`` methods; ``look`` expires overdue requests.
         self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close
 

@@ -51,7 +51,7 @@ class CallClient:
         entries = []
         for key, request in enumerate(requests):
             try:
-                entries.append(self._entry(str(key), request, timeout_s))
+                entries.append(self.entry(str(key), request, timeout_s))
             except (CredentialUnavailable, UnknownVariable, ValueError) as error:
                 results[str(key)] = {"why": str(error)}
         began = time.monotonic()
@@ -66,7 +66,8 @@ class CallClient:
             return [({"why": f"the agent failed: {error}"}, 0.0)] * len(requests)
         return _timed([results.get(str(key), {}) for key in range(len(requests))], began, timeout_s)
 
-    def _entry(self, key: str, request: Request, timeout_s: float) -> dict[str, Any]:
+    def entry(self, key: str, request: Request, timeout_s: float) -> dict[str, Any]:
+        """Describe a request for an agent. Raises CredentialUnavailable, UnknownVariable, ValueError."""
         call, node = filled(request.call.call, request.values), request.node
         substitute = self._substitutions[node]
         observer = queries.observer_of(

@@ -11,6 +11,7 @@ from runner.judge.comparison.costs import costs
 from runner.judge.comparison.error_lines import error_line_changes
 from runner.judge.comparison.metrics import metric_changes
 from runner.judge.comparison.pace import pace
+from runner.judge.comparison.peaks import peaks
 from runner.judge.comparison.peers import lost_peers
 from runner.judge.comparison.periods import Period, periods_of
 from runner.judge.comparison.readings import Readings
@@ -39,7 +40,8 @@ SLOWER_POLLS = 1.5
 
 def compare(scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -> TrialComparison | None:
     """Return the comparison, or None unless both versions ran in undisturbed periods."""
-    if not any(step.measure for step in scenario.timeline):
+    has_baseline = any(event["baseline"] for event in index.overloads)
+    if not (has_baseline or any(step.measure for step in scenario.timeline)):
         return None
     events: dict[str, list[Any]] = {kind: [] for kind in KINDS}
 
@@ -49,6 +51,8 @@ def compare(scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -
                 events[event["event"]].append(event)
             yield event
 
+    if has_baseline:
+        return _compare_peaks(scenario, index, [one for one in journal if one["event"] == "programs"])
     readings = Readings(scenario, index, collected())
     periods = periods_of(events["period"], index)
     if not (design := _design(periods, scenario, index)):
@@ -68,6 +72,24 @@ def compare(scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -
         *release_names(trial, events["programs"]),
         figures=tuple(one for one in outcomes if isinstance(one, Figure)),
         changes=tuple(changes),
+        examined=tuple(one for one in outcomes if isinstance(one, Examined)),
+    )
+
+
+def _compare_peaks(scenario: Scenario, index: JournalIndex, programs: list[Any]) -> TrialComparison | None:
+    """Return the comparison, or None unless every overload ran, and only the baselines before the upgrade."""
+    periods = periods_of(index.overloads, index)
+    is_complete = {one.step for one in periods} == {
+        one.name for one in scenario.timeline if one.fault.overload()
+    }
+    versions = zip(index.overloads, periods, strict=True)
+    if not is_complete or any(event["baseline"] == bool(period.candidate) for event, period in versions):
+        return None
+    outcomes = list(peaks(index.overloads))
+    return TrialComparison(
+        "peaks",
+        *release_names(ComparedTrial(scenario, index, "peaks", periods, {}), programs),
+        figures=tuple(one for one in outcomes if isinstance(one, Figure)),
         examined=tuple(one for one in outcomes if isinstance(one, Examined)),
     )
 

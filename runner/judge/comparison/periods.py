@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from runner.records.events.comparisons import PeriodEvent
+from runner.records.events.workloads import OverloadEvent
 from runner.state.index import JournalIndex
 from runner.state.version_periods import VersionPeriods
 
@@ -27,7 +28,7 @@ class Period:
         return self.until - self.since
 
 
-def periods_of(events: Iterable[PeriodEvent], index: JournalIndex) -> list[Period]:
+def periods_of(events: Iterable[PeriodEvent | OverloadEvent], index: JournalIndex) -> list[Period]:
     """Return a run's periods, in order."""
     versions = VersionPeriods(index.model_timeline, index.lifecycle_events, index.replacements)
     periods = []

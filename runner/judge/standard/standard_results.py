@@ -9,6 +9,7 @@ from math import inf
 from runner.evidence.findings.finding import Answer
 from runner.evidence.findings.logic import SEVERITY
 from runner.judge.standard import omissions
+from runner.judge.standard.overloads import untested
 from runner.judge.standard.passive_checks import RecordedDamage
 from runner.judge.standard.standard_frames import groups_of, owed_recovery
 from runner.judge.standard.unstopped_versions import unstopped_versions
@@ -80,6 +81,7 @@ def not_checked(
         yield from checks.not_checked
         yield from omissions.unused_facts(scenario, checks)
     yield from omissions.verification(scenario)
+    yield from untested(scenario, index.overloads)
     if is_complete and (has_upgrade or "graceful_stop" in scenario.standard):
         yield from (one.not_checked() for one in unstopped_versions(index, scenario.network, checks.waivers))
     recovery = next((one for one in scenario.expect if one.name == RECOVERY), None)

@@ -259,7 +259,7 @@ def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]
 
 def unproved_reason(fault: FaultVerdict) -> str:
     """Describe the evidence that an unverified fault lacks."""
-    if fault.kind in ("activity", "request"):
+    if fault.kind in ("activity", "request", "overload"):
         return f"{fault.kind} '{fault.name}': {fault.reason}"
     if fault.effective is False:
         return f"fault '{fault.name}' was not effective: {fault.reason}"
@@ -293,7 +293,7 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     """Return the phrases that sum up a held run's steps, such as "2 faults verified and healed"."""
     parts = []
     activity_count = sum(fault.kind == "activity" for fault in faults)
-    proved = [fault for fault in faults if fault.kind not in ("activity", "request")]
+    proved = [fault for fault in faults if fault.kind not in ("activity", "request", "overload")]
     # A fault without a heal result either is permanent, as planned, or had its heal go unchecked.
     without_heal_result = [fault for fault in proved if fault.healed is None]
     permanent_count = sum(fault.ended_by == "plan" for fault in without_heal_result)
@@ -318,4 +318,6 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
         )
     if request_count := sum(fault.kind == "request" for fault in faults):
         parts.append(f"{request_count} requests completed" if request_count > 1 else "the request completed")
+    if overloads := sum(fault.kind == "overload" for fault in faults):
+        parts.append(f"{overloads} overloads completed" if overloads > 1 else "the overload completed")
     return parts

@@ -55,7 +55,7 @@ def _fields_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
 
     # In these lists, each entry names its node: queries, and the parts of a workload or its read-back.
     per_node_lists = ["gets", "fetch"]
-    if do in ("load", "seek"):  # start a workload, or read its writes back
+    if do in ("load", "seek", "overload", "recall"):  # start a workload, or read its writes back
         per_node_lists += ["streams", "walks", "reads", "finds", "executions"]
     for field in per_node_lists:
         if field in fields:
@@ -90,6 +90,8 @@ def _involves_host(do: str, fields: Mapping[str, Any], host_fields: Mapping[str,
         return True
     if do == "seek":  # a read-back: if it lists streams, it goes only to their hosts
         return not fields.get("streams") or bool(host_fields["streams"])
+    if do in ("overload", "recall"):
+        return bool(host_fields["streams"] or host_fields.get("walks"))
     if "fetch" in fields:  # polled queries: even a host without any must sample
         return True
     if "gets" in fields:  # one-off queries

@@ -18,7 +18,7 @@ def worst_case_plan(plan: Plan) -> Plan:
     while True:
         # ``beside`` marks an activity outside the agents. ``awaited`` means that its end is open.
         deadlines = [
-            (occurrence.start_s + occurrence.fault.longest_wait_s(), occurrence.name)
+            (occurrence.start_s + occurrence.fault.assumed_wait_s(), occurrence.name)
             for occurrence in plan.occurrences
             if occurrence.awaited and occurrence.fault.beside
         ]

@@ -22,6 +22,7 @@ from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvide
 from runner.evidence.findings.share import PercentField, names
 from runner.predicates.predicate import Predicate
 from runner.predicates.service import workload_coverage as rules
+from runner.predicates.service.overload_writes import DUPLICATES, LOSSES, with_overloads
 from runner.predicates.service.read_coverage import read_coverage, stale_reads, unread_since_fault
 from runner.records.cause import Cause
 from runner.workload.inclusion import inclusion
@@ -112,6 +113,10 @@ class ReadBackPredicate(WorkloadPredicate):
     lookup: ClassVar[str] = "find"
     registers: ClassVar[bool | None] = False
 
+    def waived_steps(self) -> Sequence[str]:
+        """Return the steps whose damage does not count."""
+        return ()
+
 
 class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
     """Checks durability: at the end of the run, every acknowledged write is present at every node that should
@@ -148,7 +153,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
             if losses.wrong:
                 first_write = next(affected_writes(load, reported_writes))
                 counterexample += _quote_mismatch(load, "find", first_write.readers)
-        return Evidence(
+        evidence = Evidence(
             summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
             counterexample=counterexample,
             causes=_first_write(load, reported_writes) if lost_count else (),
@@ -162,6 +167,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
             distance=float(lost_count),
             unit="requests",
         )
+        return with_overloads(evidence, load, LOSSES, self.waived_steps())
 
 
 class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
@@ -197,7 +203,7 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
             remedy = "make 'find' reply 'KEY missing' for an absent key, or increase 'find.within'"
             gaps.append(Gap(f"{problem}; not checked for duplicates: {count(failed)}", remedy))
         is_partial = load.detects_duplicates and omits_unacknowledged(load)
-        return Evidence(
+        evidence = Evidence(
             summary=f"no {'acknowledged ' if is_partial else ''}write is duplicated",
             counterexample=text,
             causes=_first_write(load, duplicated) if duplicate_count else (),
@@ -207,6 +213,7 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
             distance=float(duplicate_count),
             unit="requests",
         )
+        return with_overloads(evidence, load, DUPLICATES, self.waived_steps())
 
 
 class Included(ReadBackPredicate, name="included", short="load"):

@@ -67,6 +67,10 @@ class NothingElseLost(NothingLost):
         """Name the waiver."""
         return _with_waiver(super().examine_load(load, view), self.steps)
 
+    def waived_steps(self) -> Sequence[str]:
+        """Return ``steps``."""
+        return self.steps
+
     def losses(self, load: WorkloadHistory, view: View) -> MissingWrites:
         """Leave out the waived losses."""
         losses = super().losses(load, view)
@@ -85,6 +89,10 @@ class NothingElseTwice(NothingTwice):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Name the waiver."""
         return _with_waiver(super().examine_load(load, view), self.steps)
+
+    def waived_steps(self) -> Sequence[str]:
+        """Return ``steps``."""
+        return self.steps
 
     def duplicates(self, load: WorkloadHistory, view: View) -> Writes:
         """Leave out the waived duplicates."""

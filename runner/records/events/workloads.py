@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Literal, NotRequired, TypedDict
 
-from runner.records.events.base import Ranges, Stamped
+from runner.records.events.base import Ranges, Since, Stamped
 
 
 class RegisterSettings(TypedDict):
@@ -168,3 +168,59 @@ class SoughtEvent(Stamped):
     load: str
     nodes: Mapping[str, bool | str]
     within: float
+
+
+class Requests(TypedDict):
+    """How many requests succeeded, and how many failed for each of the commonest reasons."""
+
+    succeeded: int
+    failed: Mapping[str, int]
+
+
+class Peak(TypedDict):
+    """The most successes per second. Their ``limit`` was the nodes, or the generator's CPU or window."""
+
+    rate: float
+    limit: Literal["node", "cpu", "window"]
+
+
+class Damage(TypedDict):
+    """How many writes are damaged at any node, with the first of them and its ``nodes``."""
+
+    count: int
+    key: str
+    number: int
+    nodes: Sequence[str]
+
+
+class ReadBack(TypedDict):
+    """What the nodes have of the acknowledged writes. ``unread`` says why a node's result is incomplete."""
+
+    examined: int
+    lost: Damage | None
+    wrong: Damage | None
+    twice: Damage | None
+    unread: Mapping[str, str]
+
+
+class OverloadResult(TypedDict):
+    """The writes of one workload, or the read calls if ``load`` is empty. ``sizes`` are in bytes."""
+
+    load: str
+    untried: NotRequired[str]
+    requests: NotRequired[Requests]
+    peak: NotRequired[Peak]
+    sizes: NotRequired[Sequence[int]]
+    stored: NotRequired[Sequence[int]]
+    read_back: NotRequired[ReadBack]
+
+
+class OverloadEvent(Stamped, Since):
+    """An ``overload`` step has sent its requests, and read the acknowledged writes back."""
+
+    event: NotRequired[Literal["overload"]]
+    trial: str
+    step: str
+    raises: Literal["rate", "size"]
+    baseline: bool
+    results: Sequence[OverloadResult]

@@ -11,7 +11,7 @@ from runner.reports.formatting import count, format_duration, format_limit, form
 MAX_NAMED = 4
 NOTABLE_LAG_S = 0.5
 _LASTING = ("upgrade", "start")
-_ACTIONS = ("activity", "request")
+_ACTIONS = ("activity", "request", "overload")
 
 
 def is_verified(fault: Record) -> bool:

@@ -64,6 +64,10 @@ class Rpc:
         """Return an account's next nonce."""
         return self.quantity("eth_getTransactionCount", address, block)
 
+    def block_at(self, depth: int) -> Steps[str]:
+        """Name the block that has ``depth`` blocks above it."""
+        return hex(max(0, (yield from self.quantity("eth_blockNumber")) - depth)) if depth else "latest"
+
     def balance(self, address: str) -> Steps[int]:
         """Return an account's wei."""
         return self.quantity("eth_getBalance", address, "latest")

@@ -31,8 +31,10 @@ from faults.agent.worker.node_registry import WatchedNodes
 from faults.agent.workload.evm.accounts import Account, Transaction
 from faults.agent.workload.evm.contract_sender import ContractSender
 from faults.agent.workload.evm.fees import MIN_GAS, Fees, Market
+from faults.agent.workload.evm.large_writes import LargeWrites
 from faults.agent.workload.evm.rpc import CALL_TIMEOUT_S, Failure, Resume, Rpc, Steps
 from faults.agent.workload.keys import Key, key_text
+from faults.agent.workload.large_values import MAX_RESPONSE_BYTES
 from faults.agent.workload.outcomes import (
     ACKED,
     DONE,
@@ -62,7 +64,7 @@ _RUN_SIGNER = "import os; exec(os.environ['EVM_SIGNER'])"
 
 
 class _Signer(ProgramTransport):
-    max_line = 1 << 19  # a blob in hexadecimal
+    max_line = MAX_RESPONSE_BYTES
 
     def call(self, number: int, request: Any) -> None:
         line = b"%d %b\n" % (number, json.dumps(request).encode())
@@ -122,6 +124,10 @@ class EvmTransport:
         """Each write that the pool has lost, when it was accepted, and when missed. None until the node has
         shown that it counts pooled transactions."""
         self._borrower: Resume | None = None
+        self._extra: deque[tuple[Key, str, float]] = deque()
+        """The writes of an overload that wait for one of its ``_BATCH`` calls."""
+        self._extra_calls = 0
+        self._large = LargeWrites(self._rpc, self._market, self._sign, self._lend, done, self._depth)
         self._contracts = None
         if turn := settings.get("contracts"):
             self._contracts = ContractSender(self._rpc, self._market, self._sign, self._lend, prefix, *turn)
@@ -136,11 +142,32 @@ class EvmTransport:
         if self._is_ready and len(self._queue) == 1:
             self._send_queued()
 
+    def write_extra(self, asked: Key, key: bytes, word: bytes, until: float) -> None:
+        """Send a write of an overload. Few are sent at once, which leaves connections for the polls."""
+        self._extra.append((asked, key.decode(), until))
+        if self._extra_calls < _BATCH:
+            self._extra_calls += 1
+            self._rpc.start(self._send_extra())
+
+    def write_large(self, asked: Key, key: bytes, word: bytes, until: float) -> None:
+        """Send a write that the node may reject for the size of its key."""
+        self._large.ask(asked, key.decode(), until)
+
+    def _send_extra(self) -> Steps[None]:
+        while self._extra:
+            if self._is_ready and self._senders:
+                yield from self._send(*self._assign_nonce(*self._extra.popleft(), number=None))
+            else:
+                yield from self._rpc.pause(_POLL_S)
+        self._extra_calls -= 1
+
     def look(self, now: float) -> None:
         """Fail the requests whose deadline has passed. Their transactions keep their nonces."""
         self._signer.look(now)
-        while self._queue and self._queue[0][2] <= now:
-            self._done(self._queue.popleft()[0], now, (UNSENT, self._obstacle))
+        self._large.look(now)
+        for queue in (self._queue, self._extra):
+            while queue and queue[0][2] <= now:
+                self._done(queue.popleft()[0], now, (UNSENT, self._obstacle))
         for account in self._accounts:
             for transaction in account.unconfirmed.values():
                 if transaction.deadline <= now:
@@ -179,6 +206,8 @@ class EvmTransport:
         def await_funding(resume: Resume) -> None:
             self._borrower, self._has_spare = resume, False
 
+        while self._borrower:
+            yield from self._rpc.pause(_POLL_S)
         account: Account = yield await_funding
         return account.name, account.address
 
@@ -225,9 +254,7 @@ class EvmTransport:
 
     def _confirm(self) -> Steps[bool]:
         """Acknowledge the confirmed writes. Return whether the node lacks one that it had confirmed."""
-        block, is_behind = "latest", False
-        if self._depth:
-            block = hex(max(0, (yield from self._rpc.quantity("eth_blockNumber")) - self._depth))
+        block, is_behind = (yield from self._rpc.block_at(self._depth)), False
         for account in self._accounts[:]:
             if not account.unconfirmed and account in self._senders[1:]:
                 continue
@@ -359,16 +386,21 @@ class EvmTransport:
     def _send_queued(self) -> None:
         for _ in range(min(_BATCH, len(self._queue))):
             request, key, deadline = self._queue.popleft()
-            # Each busy sender is polled, so use few of them while they have room.
-            sender = min(self._senders, key=lambda one: len(one.unconfirmed) // (_POOL_SLOTS // 2))
-            nonce = sender.next_nonce
-            sender.next_nonce += 1
-            sender.unconfirmed[nonce] = Transaction(
-                sender.name, 0, key, self._market.fees, request, deadline, request[1]
-            )
-            self._rpc.start(self._send(sender, nonce, sender.unconfirmed[nonce]))
+            self._rpc.start(self._send(*self._assign_nonce(request, key, deadline, number=request[1])))
         if self._queue:
             self._loop.at(monotonic() + 0.02, lambda: self._send_queued() if self._is_ready else None)
+
+    def _assign_nonce(
+        self, request: Key, key: str, deadline: float, *, number: int | None
+    ) -> tuple[Account, int, Transaction]:
+        # Each busy sender is polled, so use few of them while they have room.
+        sender = min(self._senders, key=lambda one: len(one.unconfirmed) // (_POOL_SLOTS // 2))
+        nonce = sender.next_nonce
+        sender.next_nonce += 1
+        sender.unconfirmed[nonce] = Transaction(
+            sender.name, 0, key, self._market.fees, request, deadline, number
+        )
+        return sender, nonce, sender.unconfirmed[nonce]
 
     def _resend(self, account: Account) -> Steps[None]:
         """Send the first transactions that the node's pool lacks, or whose fees have become too low."""

@@ -24,7 +24,7 @@ from runner.scenario.portable.raw_steps import (
 )
 from runner.scenario.portable.traits import Traits
 
-RESTART, PARTITION = "restart", "partition"
+RESTART, PARTITION, OVERLOAD = "restart", "partition", "overload"
 _HALVES = (["alternate"], ["other_half"])
 _DISCONNECTIONS: Mapping[str, Collection[str]] = {
     PARTITION: ("isolate-each-group", "partition-f"),
@@ -36,12 +36,27 @@ _DISCONNECTIONS: Mapping[str, Collection[str]] = {
 def design_of(written: Sequence[RawStep]) -> Design | None:
     """Return how a scenario compares the versions; None if it does not measure both."""
     upgrade = next((index for index, step in enumerate(written) if is_last_version(step)), None)
+    if upgrade is not None and any(map(_is_baseline, written[:upgrade])):
+        return "peaks"
     measured = [index for index, step in enumerate(written) if MEASURE in step]
     if upgrade is None or not measured or measured[-1] < upgrade:
         return None
     if as_list(written[upgrade].get("role")) in _HALVES:
         return "halves"
     return "periods" if measured[0] < upgrade else None
+
+
+def _is_baseline(step: RawStep) -> bool:
+    return kind_of(step) == OVERLOAD and bool(fault_of(step).get("baseline"))
+
+
+def without_unfit_baselines(written: list[RawStep], traits: Traits, notes: list[str]) -> list[RawStep]:
+    """Drop the overloads of the previous version and their upgrade, unless the gate chooses its time."""
+    if design_of(written) != "peaks" or (traits.versioned and not traits.halt):
+        return written
+    if traits.halt:
+        notes.append("peaks and the largest value are not compared, because the halt may come at any time")
+    return written[next(index for index, step in enumerate(written) if is_last_version(step)) + 1 :]
 
 
 def like_upgrade(targets: Mapping[str, Any], traits: Traits) -> dict[str, Any]:

@@ -48,11 +48,13 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
     previous, candidate = (median(values) for values in zip(*(one.medians for one in shown), strict=True))
     has_ratio = measure.least is not None and (status != "same" or min(previous, candidate) >= measure.least)
     ratios = [_ratio(*one.medians, measure) for one in shown] if has_ratio else []
+    factors = [1 / ratio for ratio in ratios] if measure.is_capacity else ratios
     text = _text(status, shown, previous, candidate, measure)
     if status == "same" and _is_too_noisy(shown[0], measure):
         status = "not compared"
         floor = min(one.figure.floor for one in shown)
-        text = f"too noisy to show an excess under {_number(floor)} {measure.unit}"
+        change = "a loss" if measure.is_capacity else "an excess"
+        text = f"too noisy to show {change} under {_number(floor)} {measure.unit}"
     bounds = [round(bound, 3) for one in shown for bound in _bounds(one, measure, has_ratio=has_ratio)]
     return Comparison(
         measure.kind,
@@ -68,7 +70,7 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
         ratio_range=(min(bounds), max(bounds)) if ratios else None,
         excess_range=None if ratios else (min(bounds), max(bounds)),
         floor=round(median(one.figure.floor for one in shown), 3),
-        size=round(median(ratios) if ratios else candidate - previous, 3),
+        size=round(median(factors) if ratios else candidate - previous, 3),
         trials=tuple(dict.fromkeys(one.run for one in readings)),
         repeat=repeat,
     )
@@ -88,6 +90,8 @@ def vote(reading: Reading) -> Vote:
     """Return whether one trial shows the candidate to be worse."""
     figure, (previous, candidate) = reading.figure, reading.medians
     measure = MEASURES[figure.measure]
+    if measure.is_capacity:
+        previous, candidate = candidate, previous
     needed = (WARM_UP_SHARE if measure.kind == "leak" else FACTOR - 1) * previous
     if candidate - previous < max(figure.floor, needed):
         return "no"
@@ -118,6 +122,8 @@ def _bounds(reading: Reading, measure: Measure, *, has_ratio: bool) -> tuple[flo
 
 
 def _is_too_noisy(reading: Reading, measure: Measure) -> bool:
+    if measure.is_capacity:
+        return reading.medians[0] > TOO_NOISY * (reading.medians[0] - reading.figure.floor + measure.floor)
     hidden = reading.medians[0] + reading.figure.floor
     return bool(measure.least) and hidden > TOO_NOISY * (reading.medians[0] + measure.floor)
 
@@ -125,7 +131,7 @@ def _is_too_noisy(reading: Reading, measure: Measure) -> bool:
 def _text(
     status: Status, shown: Sequence[Reading], previous: float, candidate: float, measure: Measure
 ) -> str:
-    unit = measure.unit if measure.unit.startswith("%") else f" {measure.unit}"
+    unit = measure.unit if measure.unit.startswith(("%", "/")) else f" {measure.unit}"
     text = f"{_number(candidate)}{unit}, against {_number(previous)}"
     doubt = next((one.figure.doubt for one in shown if one.figure.doubt), "")
     return f"{text}; but {doubt}" if status == "suspected" and doubt else text

@@ -1,0 +1,1 @@
+"""Runs ``overload`` steps. The agents send the requests: see ``faults.agent.workload.overload``."""
