@@ -31,4 +31,5 @@ scenarios:  # those that refuse most often come first
   - {file: membership.yaml, optional: true}
   - {file: epoch.yaml, optional: true}
   - {file: slow-links.yaml, optional: true}
+  - {file: overload.yaml, optional: true}
 pass: {inconclusive: 2}

@@ -23,7 +23,8 @@ def steps_on_previous(scenario: Scenario) -> list[str]:
     """Return the steps before the upgrade, if they measure the previous version."""
     kinds = [step.kind for step in scenario.timeline]
     earlier = scenario.timeline[: kinds.index("upgrade")] if "upgrade" in kinds else ()
-    return [step.name for step in earlier] if any(step.measure for step in earlier) else []
+    measures = any(step.measure or step.fault.overload() for step in earlier)
+    return [step.name for step in earlier] if measures else []
 
 
 def without_blame(result: Result) -> Result:

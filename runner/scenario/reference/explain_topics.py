@@ -282,6 +282,7 @@ FAULTS: Mapping[str, str] = {
     "isolate": "{at: 10s, for: 20s, isolate: {pick: 1}}",
     "kill": "{at: 10s, for: 20s, kill: {pick: minority}}",
     "link": "{at: 10s, for: 20s, link: {of: n1, delay: 100ms, jitter: 10ms, loss: 2%}}",
+    "overload": "{at: 10s, overload: rate}",
     "partition": "{at: 10s, for: 20s, partition: {sides: {small: 30%, big: rest}}, name: split}",
     "pause": "{at: 10s, for: 20s, pause: {pick: 20%}}",
     "power_loss": "{at: 10s, for: 5s, power_loss: {pick: minority}}",

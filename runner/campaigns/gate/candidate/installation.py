@@ -43,10 +43,10 @@ def on_candidate(series: Series, content: Mapping[str, Any], traits: Traits) -> 
     """Return the series with its role and timelines, for a scenario's ``content``. Raises Unsupported."""
     _refuse_if_skipped(series.name, traits)
     _refuse_if_skipped(_MIRRORED.get(series.name, ""), traits)
-    written: list[RawStep] = content["timeline"]
+    notes: list[str] = []
+    written = comparing_steps.without_unfit_baselines(content["timeline"], traits, notes)
     has_upgrade, design = UPGRADE in written[0], comparing_steps.design_of(written)
     is_mixed = design == "halves" or (has_upgrade and as_list(written[0].get("role")) == ["alternate"])
-    notes: list[str] = []
     if design:
         steps = comparing_steps.adapted(written, traits, _skips(traits), notes)
     else:
