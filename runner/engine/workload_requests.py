@@ -31,7 +31,7 @@ from runner.workload.history import RELAY_S
 PAIR_EVERY_S = 0.5
 """Each writer-reader pair is read this often, as far as the rate and ``MAX_FANOUT`` allow."""
 _SIGNER = Path(runner.workload.__file__).with_name("evm_signer.py")
-_SIGNER_MODULES = ("eth_keys", "rlp", "Crypto")
+_SIGNER_MODULES = ("btclib_secp256k1", "rlp", "Crypto")
 _CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 
 

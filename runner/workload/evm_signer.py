@@ -16,26 +16,30 @@ from typing import Any
 
 try:
     import rlp
+    from btclib_secp256k1 import keys, recovery
     from eth_hash.auto import keccak
-    from eth_keys.datatypes import PrivateKey
 except ImportError as error:
     sys.exit(f"{sys.executable} lacks '{error.name}': install seatrial[evm] on the node's host")
 
 
 @cache
-def _key(name: str) -> PrivateKey:
+def _key(name: str) -> bytes:
     secret = bytes.fromhex(os.environ["EVM_KEY"][-64:])
-    return PrivateKey(keccak(secret + name.encode()) if name else secret)
+    return keccak(secret + name.encode()) if name else secret
 
 
+@cache
 def _address(name: str | None) -> bytes:
     if name is None or name.startswith("0x"):
         return bytes.fromhex((name or "")[2:])
-    return _key(name).public_key.to_canonical_address()
+    return keccak(keys.pubkey_from_prvkey(_key(name), compressed=False)[1:])[12:]
 
 
 def _signed(name: str, prefix: bytes, fields: list[Any]) -> list[Any]:
-    return [*fields, *_key(name).sign_msg(prefix + rlp.encode(fields)).vrs]
+    signature, v = recovery.sign(
+        keccak(prefix + rlp.encode(fields)), _key(name), verify=False
+    )  # nodes verify
+    return [*fields, v, int.from_bytes(signature[:32], "big"), int.from_bytes(signature[32:], "big")]
 
 
 def respond(request: Any) -> bytes:
