@@ -226,3 +226,16 @@ def all_exit(pids):
             return True
         time.sleep(0.02)
     return False
+
+
+def test_overload_sends_lines_longer_than_the_pipe_through_the_running_program(lab, monitor, tmp_path):
+    log = f"print(os.getpid(), len(more[1]), file=open('{tmp_path}/log', 'a'))"
+    stream = {"node": "n0", "program": program(log, "print(key, 'ok')")}
+    begin(monitor, stream, rate=20)
+    streams = [{**stream, "stream": 0, "numbers": [[0, 7], [0, 18]]}]
+    reply = monitor.ask("overload", ids=["it"], prefix="so1", seed=1, grows="word", streams=streams)
+    assert reply["nodes"] == {"n0": {"acked": "7,18", "failed": {}}}
+    recorded = end(monitor)
+    assert len(recorded.acked["n0"]) == recorded.sent["n0"]
+    pids, sizes = map(set, zip(*map(str.split, (tmp_path / "log").read_text().splitlines()), strict=True))
+    assert (len(pids), sizes) == (1, {"8", "128", str(2**18)})

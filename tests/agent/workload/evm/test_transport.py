@@ -325,3 +325,22 @@ def test_drop_behind_a_stranded_transaction_is_counted(world, chain, monkeypatch
     monkeypatch.setattr(accounts.Transaction, "take_speed_up", lambda *_: next(turns, False))
     world.run(2, send=False, seal=False)
     assert dropped(world) == [lost]
+
+
+def test_writes_of_an_overload_share_the_senders(world, chain):
+    world.start(chain)
+    extra = [(-1, number) for number in range(40)]
+    for request in extra:
+        world.clients[0].write_extra(request, str(request).encode(), b"", world.now + TIMEOUT_S)
+    assert world.kinds([*map(str, extra), *world.run(1)]) == {ACKED}
+
+
+def test_rejected_large_write_blocks_no_other(world, chain, monkeypatch):
+    world.start(chain)
+    respond = chain.respond
+    rejection = {"error": {"code": -32000, "message": "oversized data"}}
+    monkeypatch.setattr(chain, "respond", lambda call: rejection if "x" * 99 in str(call) else respond(call))
+    for number, data in enumerate((b"small", b"x" * 99, b"smaller")):
+        world.clients[0].write_large((-1, number), data, b"", world.now + TIMEOUT_S)
+    assert world.kinds(world.run(1)) == {ACKED}
+    assert [world.outcomes[str((-1, number))][0] == ACKED for number in range(3)] == [True, False, True]

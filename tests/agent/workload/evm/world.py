@@ -7,7 +7,14 @@ from types import SimpleNamespace
 
 from faults.agent.queries.model import Exchange, QueryResult
 from faults.agent.worker.event_loop import MonitorTimer
-from faults.agent.workload.evm import accounts, contract_sender, execution_reader, rpc, transport
+from faults.agent.workload.evm import (
+    accounts,
+    contract_sender,
+    execution_reader,
+    large_writes,
+    rpc,
+    transport,
+)
 from faults.agent.workload.outcomes import ACKED
 from tests.builders.evm_chain import Transaction
 
@@ -40,7 +47,7 @@ class World:
     def __init__(self, monkeypatch):
         self.now, self.timers, self.order, self.outcomes = 0.0, [], count(), {}
         self.loses = lambda method: ""
-        for module in (transport, accounts, rpc, contract_sender, execution_reader):
+        for module in (transport, accounts, rpc, contract_sender, execution_reader, large_writes):
             monkeypatch.setattr(module, "monotonic", lambda: self.now)
         monkeypatch.setattr(transport, "_Signer", Signer)
         monkeypatch.setattr(rpc, "QueryRouter", lambda *_: SimpleNamespace(ask=self.ask, close=lambda: None))

@@ -1,0 +1,57 @@
+"""Which overloads make a difference, once two trials agree."""
+
+import pytest
+
+from runner.campaigns.gate.comparison.acceptance import proposal
+from runner.campaigns.gate.comparison.pooling import pool
+from runner.judge.comparison.peaks import peaks
+from runner.records.comparison import Examined, Figure, TrialComparison
+
+
+def compared(raises, *steps):
+    events = [
+        {"raises": raises, "baseline": number < len(steps), "results": results}
+        for number, results in enumerate(steps, 1)
+    ]
+    found = list(peaks(events))
+    figures, examined = (tuple(one for one in found if isinstance(one, kind)) for kind in (Figure, Examined))
+    trial = TrialComparison(raises, "1.0", "1.1", figures=figures, examined=examined)
+    return {one.measure: one for one in pool([("run-1", trial), ("run-2", trial)])}
+
+
+def peak(rate, limit="node", load="load"):
+    return {"load": load, "peak": {"rate": rate, "limit": limit}}
+
+
+@pytest.mark.parametrize(
+    ("results", "status"),
+    [
+        ([peak(1000), peak(950), peak(700)], "same"),
+        ([peak(1000), peak(950), peak(3000)], "same"),
+        ([peak(1000), peak(950), peak(500)], "different"),
+        ([peak(1000), peak(950), peak(0)], "different"),
+        ([peak(1000), peak(600), peak(360)], "same"),  # each overload's data slows the next down
+        ([peak(1000), peak(300), peak(200)], "not compared"),
+        ([peak(1000), peak(300), peak(20)], "different"),
+        ([peak(1000), peak(0), peak(1000)], "not compared"),
+        ([peak(1000, "cpu"), peak(950, "cpu"), peak(500)], "different"),
+        ([peak(1000), peak(950), peak(500, "cpu")], "not compared"),
+    ],
+)
+def test_peak_is_compared_beyond_the_noise_of_the_previous_version(results, status):
+    assert compared("rate", *([one] for one in results))["peak_writes"].status == status
+
+
+def test_more_writes_may_take_the_cpu_of_the_reads():
+    before = [peak(1000), peak(1000, load="")]
+    assert compared("rate", before, before, [peak(1800), peak(500, load="")])["peak_reads"].status == "same"
+
+
+@pytest.mark.parametrize(
+    ("stored", "up_to"), [([128, 256, 512], None), ([128, 256], "2.5x"), ([128, 512], "5x"), ([], "10x")]
+)
+def test_candidate_must_store_each_size_that_the_previous_version_stored(stored, up_to):
+    before = {"load": "load", "sizes": [128, 256, 512, 1024], "stored": [128, 256, 512]}
+    after = {"load": "load", "sizes": before["stored"], "stored": stored}
+    found = compared("size", [before], [after])["largest_value"]
+    assert (proposal(found, "1.0").up_to if found.status == "different" else None) == up_to
