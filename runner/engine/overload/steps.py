@@ -73,7 +73,8 @@ class OverloadSteps:
         writes = live.loads.latest_writes()
 
         def run() -> list[OverloadResult]:
-            self._reads.choose(client, facts, writes)
+            if fault.raises == "rate":
+                self._reads.choose(client, facts, writes)
             return [future.result() for future in [_in_thread(job) for job in jobs]]
 
         self._running[_in_thread(run)] = partial(self._finish, occurrence, fault, now, then)

@@ -85,10 +85,10 @@ def _compare_peaks(scenario: Scenario, index: JournalIndex, programs: list[Any])
     versions = zip(index.overloads, periods, strict=True)
     if not is_complete or any(event["baseline"] == bool(period.candidate) for event, period in versions):
         return None
-    outcomes = list(peaks(index.overloads))
+    design, outcomes = index.overloads[0]["raises"], list(peaks(index.overloads))
     return TrialComparison(
-        "peaks",
-        *release_names(ComparedTrial(scenario, index, "peaks", periods, {}), programs),
+        design,
+        *release_names(ComparedTrial(scenario, index, design, periods, {}), programs),
         figures=tuple(one for one in outcomes if isinstance(one, Figure)),
         examined=tuple(one for one in outcomes if isinstance(one, Examined)),
     )

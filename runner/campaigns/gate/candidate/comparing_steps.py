@@ -36,8 +36,8 @@ _DISCONNECTIONS: Mapping[str, Collection[str]] = {
 def design_of(written: Sequence[RawStep]) -> Design | None:
     """Return how a scenario compares the versions; None if it does not measure both."""
     upgrade = next((index for index, step in enumerate(written) if is_last_version(step)), None)
-    if upgrade is not None and any(map(_is_baseline, written[:upgrade])):
-        return "peaks"
+    if baselines := [fault_of(step) for step in written[: upgrade or 0] if _is_baseline(step)]:
+        return "size" if baselines[0].get("raises") == "size" else "rate"
     measured = [index for index, step in enumerate(written) if MEASURE in step]
     if upgrade is None or not measured or measured[-1] < upgrade:
         return None
@@ -52,10 +52,11 @@ def _is_baseline(step: RawStep) -> bool:
 
 def without_unfit_baselines(written: list[RawStep], traits: Traits, notes: list[str]) -> list[RawStep]:
     """Drop the overloads of the previous version and their upgrade, unless the gate chooses its time."""
-    if design_of(written) != "peaks" or (traits.versioned and not traits.halt):
+    if (design := design_of(written)) not in ("rate", "size") or (traits.versioned and not traits.halt):
         return written
     if traits.halt:
-        notes.append("peaks and the largest value are not compared, because the halt may come at any time")
+        subject = "peaks" if design == "rate" else "largest values"
+        notes.append(f"the {subject} are not compared, because the halt may come at any time")
     return written[next(index for index, step in enumerate(written) if is_last_version(step)) + 1 :]
 
 
