@@ -191,7 +191,8 @@ def gates() -> str:
     rule = (
         f"A measure [differs](../differences.md) if the candidate's value is {FACTOR} times the previous "
         "version's, and exceeds it by the floor. A leak needs only the floor, and a quarter of the previous "
-        "version's growth. Each trial raises a floor to the noise that it measures."
+        "version's growth. For a peak and the largest value, less is worse. Each trial raises a floor to the "
+        "noise that it measures."
     )
     rows = (f"| `{name}` | {one.title} | {one.floor:g} {one.unit} |" for name, one in MEASURES.items())
     table = "\n".join(["| name in `accept` | measure | floor |", "|---|---|--:|", *rows])
