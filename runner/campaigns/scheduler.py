@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
+from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -18,6 +19,7 @@ from runner.campaigns.gate.tally import short_list
 from runner.campaigns.gate.trial_order import remaining_trials
 from runner.campaigns.model import Baseline, Gate, GateTrial, Result, Series, TrialRole
 from runner.campaigns.trials.history import Entry, History
+from runner.campaigns.trials.long_trial import LongTrial
 from runner.campaigns.trials.trial_pool import TrialPool
 from runner.campaigns.trials.trial_processes import Processes, ProcessExit
 from runner.campaigns.trials.trial_progress import TrialProgress
@@ -96,6 +98,7 @@ class CampaignScheduler:
         options: RunOptions | None = None,
         on_refusal: Callable[[Decision, Sequence[Result]], None] = lambda decision, results: None,
         shows_steps: bool = False,
+        goes_on: Callable[[], bool] = lambda: False,
     ) -> None:
         """Set up a session that runs up to ``parallel`` trials at once.
 
@@ -104,6 +107,8 @@ class CampaignScheduler:
 
         ``prepare`` is called once the folder is locked. With ``first_seed``, trial 1 gets that seed, trial 2
         the next one, and so on. ``on_refusal`` is called before the repeats on the previous version.
+
+        ``goes_on`` is polled while only the long trial is left, which keeps watching until it returns False.
         """
         self._gate = gate
         self._folder = folder
@@ -130,6 +135,7 @@ class CampaignScheduler:
             note=note,
             on_result=self._on_result,
         )
+        self._long_trial = LongTrial(gate, self._pool, goes_on)
         self._decision = decision_of(gate, History(), baseline)
         self._announced: set[tuple[str, ...]] = set()
         self.ended_by = ""
@@ -153,9 +159,9 @@ class CampaignScheduler:
             pool.recover()
             self._update_decision()
             self._new_differences()  # an earlier session has printed them
-            with pool.processes:
-                # Trials inherit the lock, so that a resume waits for any that outlive this process.
-                pool.processes.inherited = (lock,)
+            # Trials inherit the lock, so that a resume waits for any that outlive this process.
+            pool.processes.inherited = (lock,)
+            with self._long_trial.shared(), pool.processes:
                 while self._step(pool.processes):
                     self._wait()
                     self.ended_by = pool.failure or self.ended_by
@@ -174,26 +180,32 @@ class CampaignScheduler:
         """Repeat each series' first failed trial with its seed, but without the upgrade."""
         pool, repeated = self._pool, {result.trial.series for result in self._decision.on_previous}
         failures = first_failures(self._gate, [*self.results, *self._decision.interrupted])
-        seeds = {
-            self._gate.trial(series, one.trial.number, one.trial.undisturbed, role="previous"): one.seed
+        due = {
+            self._gate.trial(series, one.trial.number, one.trial.undisturbed, role="previous"): one
             for name, one in failures.items()
             if (series := self._series.get(name)) and "previous" in series.timelines and name not in repeated
         }
-        if not seeds:
+        if not due:
             return
         pool.processes = self._open_processes()
         with pool.processes:  # which handles the Ctrl-C that the announcement invites
             self._on_refusal(self._decision, self.results)
             pool.processes.inherited = (lock,)
-            while pool.is_busy or (seeds and not (pool.failure or pool.processes.stopped)):
+            while pool.is_busy or (due and not (pool.failure or pool.processes.stopped)):
                 if self._clock.now() > (self._gate.time_s or inf) and not pool.processes.stopped:
                     pool.processes.stop(TIME_LIMIT_REACHED)
-                for trial, seed in list(seeds.items()):
-                    series, request = self._series[trial.series], self._request(trial)
-                    options = replace(request.options, seed=seed, name=f"{request.options.name}-previous")
-                    if pool.offer(trial, replace(request, options=options), series.network_key):
-                        del seeds[trial]
+                for trial, failure in list(due.items()):
+                    if self._long_trial.offer(trial, partial(self._repeat_request, trial, failure)):
+                        del due[trial]
                 self._wait()
+
+    def _repeat_request(self, trial: GateTrial, failure: Result) -> TrialRequest:
+        """A long trial is repeated for as long as it took to fail."""
+        request = self._request(trial)
+        name, watch_s = f"{request.options.name}-previous", failure.took_s
+        return replace(
+            request, options=replace(request.options, seed=failure.seed, name=name, watch_s=watch_s)
+        )
 
     def _update_decision(self) -> None:
         """Recompute the decision, and write it to the campaign's folder."""
@@ -223,6 +235,9 @@ class CampaignScheduler:
         elif not self.ended_by:
             self._offer_trials(waiting, processes)
         has_trials_to_start = waiting and not self.ended_by and not stopped
+        self._long_trial.update(
+            waiting if has_trials_to_start else (), may_go_on=not (self.ended_by or stopped or is_settled)
+        )
         if not pool.is_busy and not has_trials_to_start:
             return False
         # Running trials are cancelled once they cannot matter, unless all trials were requested.
@@ -237,15 +252,16 @@ class CampaignScheduler:
         if self._gate.gaps:  # one trial is enough to find the other gaps
             waiting = waiting[: not pool.running]
         urgent = {tally.series.name for tally in self._decision.tallies if tally.needs_further_trial}
-        for trial in waiting:
-            network = self._series[trial.series].network_key  # trials that share a network run in turn
-            has_started = pool.has_room(network, trial.series) and pool.offer(
-                trial, self._request(trial), network
-            )
-            if trial.series in urgent:
-                if not has_started:  # smaller trials must not keep taking its place
-                    break
-                self._pool.note(f"starting {trial}, {self._purpose(trial)}")
+        for trial in self._long_trial.in_order(waiting):
+            if self._long_trial.must_wait(trial, waiting):
+                continue
+            series = self._series[trial.series]
+            is_urgent = trial.series in urgent and not series.is_long
+            if self._long_trial.offer(trial, partial(self._request, trial)):
+                if is_urgent:
+                    self._pool.note(f"starting {trial}, {self._purpose(trial)}")
+            elif is_urgent or series.overloads_host:  # smaller trials must not keep taking its place
+                break
         self.ended_by = pool.failure  # empty unless the pool cannot continue, as after a failed reset
         if any(trial not in pool.running for trial in waiting):
             processes.prestart()

@@ -100,6 +100,10 @@ class RunOptions:
     """Whether the last standard recovery is watched for a relapse until its deadline."""
     gate_needs: GateNeeds | None = None
     """In a candidate's gate, what the whole gate needs. A gap ends the run before its first fault."""
+    watch_s: float | None = None
+    """The time that replaces the scenario's ``watch``, if it has one."""
+    watch_flags: int | None = None
+    """The inherited descriptor of the ``WatchFlags`` with which a gate prolongs the ``watch``."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:

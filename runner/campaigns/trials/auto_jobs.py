@@ -8,6 +8,8 @@ A trial is *starved* if it ran beside others, is inconclusive without a crash or
 that: the judge says so, a fault or command failed in a run with stalls, or stalls took ``STARVED_SHARE`` of
 the run. A starved trial is replaced, but every rule except ``inconclusive`` still examines it; a search runs
 its schedules again. From then on, also after a resume, at most two thirds as many trials run at once.
+
+A gate's long trial counts towards none of these numbers, but its CPU and memory do.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from statistics import fmean
 from runner.campaigns.model import GateTrial, Result
 from runner.campaigns.trials.host_usage import Host, Usage
 from runner.input_files import read_json
-from runner.judge.excuses.host_stalls import REMEDY
+from runner.judge.excuses.host_stalls import NEIGHBOUR, REMEDY
 from runner.limits import MAX_JOBS
 from runner.records.exit_codes import ABORTED, INCONCLUSIVE
 from runner.records.run_directory import RunDirectory
@@ -88,7 +90,8 @@ class _Trial:
                     start_cores = self.cpu_s / max(now - self.began, PERIOD_S)
                     self.kind.start_cores = max(self.kind.start_cores, start_cores)
                 elif name == b"host_stall":
-                    self.lost_s += json.loads(line)["lost_s"]
+                    stall = json.loads(line)
+                    self.lost_s += 0.0 if stall.get("cause") == NEIGHBOUR else stall["lost_s"]
                 elif name and with_memory:
                     changed = json.loads(line).get("resources", {})
                     self.node_memory |= {node: used[0] if used else 0 for node, used in changed.items()}
@@ -124,13 +127,28 @@ class AutoJobs:
         self._idle_cores = self._foreign_cores = 0.0
         self._free_memory = self._most = 0
         self._may_start = False
+        self.background: GateTrial | None = None
+        """The trial that takes no slot. Until it runs, ``admits`` answers for that trial."""
+        self._apart: set[str] = set()
+
+    @property
+    def _jobs(self) -> int:
+        """The number of running trials that take a slot."""
+        return len(self._running) - (self.background in self._running)
+
+    def set_apart(self, series: str) -> None:
+        """Give a series a kind of its own, because its costs say nothing about other trials."""
+        if series not in self._apart:
+            self._apart.add(series)
+            self._kinds[series] = _Kind()
 
     def admits(self, series: str) -> bool:
         """Return whether a trial of this series fits beside the running ones. A single trial always does."""
         trials, kind = self._running.values(), self._kinds.get(series, self._other_kind)
-        if not trials:
+        is_background = self.background is not None and self.background not in self._running
+        if not self._jobs:
             return True
-        if not self._may_start or len(trials) >= min(self._limit, self.ceiling):
+        if not self._may_start or (self._jobs >= min(self._limit, self.ceiling) and not is_background):
             return False
         if not all(trial.kind.is_measured for trial in trials):
             return False
@@ -141,6 +159,8 @@ class AutoJobs:
         if not kind.is_measured:  # it may be much larger than the others, so leave it most of the machine
             return cores <= budget / 2 and memory >= 3 * sum(trial.memory for trial in trials)
         has_cpu = self._cores(kind) <= min(budget - cores, self._idle_cores)
+        if is_background:  # other programs come and go, and the jobs give way as they end
+            has_cpu = 2 * self._cores(kind) <= CPU_SHARE * self._host.cores
         return has_cpu and kind.peak_memory * kind.memory_margin <= memory
 
     def _demand(self, trial: _Trial) -> float:
@@ -156,10 +176,10 @@ class AutoJobs:
         kind = self._kinds.get(trial.series, self._other_kind)
         self._running[trial] = _Trial(kind, pid, RunDirectory(run), self._clock())
         self._may_start = False
-        for one in self._running.values():
-            one.crowd = max(one.crowd, len(self._running))
-        if len(self._running) > max(self._most, 1):
-            self._most = len(self._running)
+        for key, one in self._running.items():
+            one.crowd = max(one.crowd, self._jobs + (key == self.background))
+        if self._jobs > max(self._most, 1):
+            self._most = self._jobs
             self._note(f"--jobs auto: {self._most} trials at once")
 
     def measure(self) -> None:
@@ -190,7 +210,7 @@ class AutoJobs:
         lost_s = trial.lost_s
         trial.read_journal(now, with_memory=self._containers)
         if trial.lost_s > lost_s:
-            self._limit = min(self._limit, max(1, len(self._running) - 1))
+            self._limit = min(self._limit, max(1, self._jobs - 1))
             self._calm_since = now
         trial.memory = (trial.tree.memory if trial.tree else 0) + sum(trial.node_memory.values())
         trial.kind.peak_memory = max(trial.kind.peak_memory, trial.memory)

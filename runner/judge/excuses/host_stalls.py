@@ -22,7 +22,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from math import inf
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from runner.evidence.findings.spans import Spans
 from runner.evidence.observed.visibility import exceeds_resolution
@@ -34,6 +34,8 @@ SEVERE = 0.8
 MAX_AFTERMATH_S = 8.0
 ONSET_S = 1.0
 """A sample that began this long before a stall can contain its effects."""
+NEIGHBOUR: Final = "neighbour"
+"""The cause of the time in which another trial of the same gate overloaded the host on purpose."""
 _CAUSES = {
     "suspended": "the host was suspended",
     "cpu": "the host was short of CPU",
@@ -42,6 +44,7 @@ _CAUSES = {
     "steal": "the hypervisor withheld the host's CPU",
     "io": "the host was waiting for I/O",
     "memory": "the host was short of memory",
+    NEIGHBOUR: "another trial of the gate overloaded the host",
     "unobserved": "Seatrial was not observing",
     "unreported": "the host may have stalled",
 }

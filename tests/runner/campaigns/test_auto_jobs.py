@@ -89,6 +89,17 @@ def test_as_many_trials_run_as_fit(tmp_path, cost, machine, expected, containers
     assert Machine(tmp_path, {"a": cost}, containers=containers, **machine).run("a") == expected
 
 
+@pytest.mark.parametrize(("gib", "fits"), [(1, True), (40, False)])
+def test_a_long_trial_needs_room_for_its_network_but_no_slot(tmp_path, gib, fits):
+    machine = Machine(tmp_path, {"a": (1, gib)}, foreign=8)
+    assert machine.run("a") == 1
+    machine.auto.background = trial = GateTrial("a", 1)
+    assert machine.auto.admits("a") == fits
+    machine.end()
+    machine.auto.begin(trial, 1, tmp_path)
+    assert machine.auto.admits("a")
+
+
 def test_the_first_trial_runs_alone_only_until_it_has_been_measured(tmp_path):
     machine = Machine(tmp_path, {"a": (1, 1)})
     assert [machine.run("a", 5), machine.run("a", 5)] == [1, 6]
