@@ -25,6 +25,8 @@ EarlyEndMode = Literal["", "violated", "decided", "unsafe"]
 """
 EVERY_S = 1.0
 MAX_INTERVAL_S = 8.0
+MAX_INTERVAL_SHARE = 0.05
+"""In a long run, the interval may grow to this fraction of the time so far."""
 AFTER_S = 2.0
 """Time allowed after the last fault for verifying its heal."""
 EVIDENCE_S = 4.0
@@ -62,7 +64,7 @@ class EarlyEnd:
 
         Judging the whole journal (``events``) is slow, so it is done only if the live statuses suggest one of
         these outcomes. ``now`` is the current time on the run clock, and ``at`` the same time on the
-        timeline. With ``awaits_period``, a ``measure`` has not ended, so only a violation ends the run.
+        timeline. With ``awaits_period``, a ``measure`` or ``watch`` goes on, so only a violation ends it.
         """
         if not self._mode or now < self._next_check_at:
             return ""
@@ -99,7 +101,8 @@ class EarlyEnd:
         since_faults_s = at - (faults_end_s or 0.0)
         if seems_decided and not may_fail and _is_certain(verdict, at, since_faults_s):
             return "decided"
-        self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
+        # Judging a large network is slow, and takes longer as the run goes on.
+        self._every_s = min(2 * self._every_s, max(MAX_INTERVAL_S, MAX_INTERVAL_SHARE * at))
         return ""
 
     def spares_final_reads(self, now: float, events: Iterable[Event]) -> bool:

@@ -85,6 +85,9 @@ def report_format_2_features(
     if "recovery" in document:
         text = "'recovery' is the deadline of the standard checks, which format 1 lacks: write seatrial: 2"
         report.add(("recovery",), text, key=True)
+    if "watch" in document:
+        text = "'watch' prolongs the standard checks, which format 1 lacks: write seatrial: 2"
+        report.add(("watch",), text, key=True)
     for parsed in steps:
         step, loc, raw = parsed.step, parsed.loc, parsed.raw
         keys = [*STEP_KEYS, parsed.kind]

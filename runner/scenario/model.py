@@ -456,6 +456,7 @@ class Scenario:
     and awaits nothing for them, and they have a result only if they do not hold.
     """
     recovery: Duration | None = field(default=None, kw_only=True)
+    watch: Duration | None = field(default=None, kw_only=True)
     waive: tuple[Waiver, ...] = field(default=(), kw_only=True)
     derived: Derived = field(default=Derived(), kw_only=True)
     """What the standard checks in ``expect`` have been adapted to."""

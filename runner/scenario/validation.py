@@ -285,6 +285,8 @@ class Checker:
             value = getattr(limits, key)
             if isinstance(value, Duration):
                 self.context.mention("duration", value, ("limits", key))
+        if top and top.watch:
+            self.context.mention("duration", top.watch, ("watch",))
         return limits
 
     def _read_sweep(self) -> Mapping[str, tuple[str, ...]]:
@@ -362,6 +364,7 @@ class Checker:
             seed=top.seed,
             abort=tuple(aborts),
             limits=limits,
+            watch=top.watch,
             chaostoolkit=toolkit,
             parameters=values,
             sweep=sweep,

@@ -21,9 +21,11 @@ def main() -> None:
     parser.add_argument("--old", default="etcd-3.5.30")
     parser.add_argument("--new", default="etcd-3.6.18")
     parser.add_argument("--nodes", type=int, default=5)
+    parser.add_argument("--skip", action="append", default=[], metavar="SCENARIO")
     args = parser.parse_args()
     network = yaml.safe_load(NETWORK.read_text())
     network["nodes"]["count"] = args.nodes
+    network |= {"skip": dict.fromkeys(args.skip, "not measured")} if args.skip else {}
     with tempfile.TemporaryDirectory() as out:
         (file := Path(out, "etcd.yaml")).write_text(yaml.safe_dump(network, sort_keys=False))
         began, before = time.monotonic(), sum(os.times()[:4])

@@ -27,6 +27,9 @@ def preview(loaded: LoadedGate, seed: int | None) -> dict[str, Any]:
     assert gate is not None
     plans = {name: make_plan(Path(one.file), one, seed) for name, one in loaded.scenarios.items()}
     trials = [_trial(gate, series, plans[series.name]) for series in gate.series]
+    # One long trial runs beside the others, unless they take turns on an existing network.
+    long_s = next((one["expected_s"] for one in trials if one["lasts_with_gate"]), 0)
+    in_turn_s = sum(one["expected_s"] * one["trials"] for one in trials) - long_s
     return {
         "gate": gate.name,
         "candidate": gate.candidate.name if gate.candidate else "",
@@ -34,7 +37,8 @@ def preview(loaded: LoadedGate, seed: int | None) -> dict[str, Any]:
         "left_out": dict(gate.left_out),
         "caveats": list(gate.caveats),
         "gaps": [asdict(gap) for gap in gate.gaps],
-        "expected_s": sum(one["expected_s"] * one["trials"] for one in trials),
+        "expected_s": max(in_turn_s, long_s),
+        "least_s": long_s,
         "parallel": "auto" if gate.auto_jobs else gate.parallel,
     }
 
@@ -46,6 +50,7 @@ def _trial(gate: Gate, series: Series, plan: Plan) -> dict[str, Any]:
         "trials": series.times and series.times + gate.undisturbed,
         "steps": [{"name": step.name, "what": _describe(step, plan)} for step in plan.scenario.timeline],
         "expected_s": round(expected_duration_s(plan, brief=gate.brief)),
+        "lasts_with_gate": series.is_long and not series.shares,
         "warnings": list(plan.warnings),
     }
 
@@ -75,7 +80,10 @@ def format_preview(data: Mapping[str, Any], width: int) -> Iterator[str]:
     for one in data["scenarios"]:
         times = f"{one['trials']} × " if one["trials"] > 1 else ""
         times = times if one["trials"] else "only to confirm a difference, "
-        yield from item(f"{one['name']} ({times}about {one['expected_s']} s)", 2)
+        length = (
+            "beside the others, for as long as they run and at least" if one["lasts_with_gate"] else "about"
+        )
+        yield from item(f"{one['name']} ({times}{length} {one['expected_s']} s)", 2)
         for step in one["steps"]:
             yield from item(f"{step['name']}: {step['what']}", 6)
         for warning in one["warnings"]:
@@ -99,6 +107,8 @@ def format_preview(data: Mapping[str, Any], width: int) -> Iterator[str]:
     }.get(
         data["parallel"], f" The gate runs up to {data['parallel']} trials at once, which divides that time."
     )
+    if parallel and data["least_s"]:
+        parallel += f" It takes at least {format_duration(data['least_s'])}."
     yield ""
     yield from item(
         f"expected time: {format_duration(data['expected_s'])} in all, {_ASSUMPTIONS}.{parallel}", 0

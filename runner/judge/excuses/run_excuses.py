@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from math import inf
 
+from runner.evidence.findings.spans import Spans
 from runner.judge.excuses import forced_stops, host_stalls
 from runner.judge.excuses.host_stalls import HostStalls
 from runner.judge.excuses.table import Effect, Excuse
@@ -31,7 +32,7 @@ class RunExcuses:
         if phase == "before" or not frame.spans:
             return frame
         rows = [*frame.excuses, *self._rows, *self._lost_time(frame, phase)]
-        if phase != "always":
+        if phase != "always" or frame.is_watch:
             rows += self._unverified_faults(frame)
         others = frame.others.with_removals(self._index.states, frame.opens)
         return replace(frame, excuses=tuple(rows), stalls=self._stalls, others=others)
@@ -59,6 +60,10 @@ class RunExcuses:
         postponed = self._stalls.postponed(frame.opens, frame.deadline)
         if phase == "after" and postponed > frame.deadline:
             yield self._stall("delay", frame.deadline, postponed, since=frame.opens)
+        if frame.is_watch:  # a mild stall that lasts explains a slow chain
+            stalls = Spans((one.start, one.end) for one in self._stalls.between(frame.opens, frame.closes))
+            for start, end in stalls.grow(0.0, frame.sample_s):
+                yield self._stall("delay", start, end, since=start)
         for onset, (opens, _) in zip(frame.onsets, frame.spans, strict=False):
             if (postponed := self._stalls.postponed(onset, opens)) > opens:
                 yield self._stall("delay", opens - EPSILON, postponed, since=onset)
@@ -72,7 +77,8 @@ class RunExcuses:
         for proof in self._proofs.values():
             fault = proof.occurrence
             is_own = frame.occurrence in (fault.name, "faults")
-            if proof.intervals and not proof.is_proved and (is_own or overlaps(self._index, fault, frame)):
+            reaches = proof.healed is False if frame.is_watch else overlaps(self._index, fault, frame)
+            if proof.intervals and not proof.is_proved and (is_own or reaches):
                 cause = f"fault '{fault.name}' was not verified: {proof.reason}"
                 start = -inf if is_own and not frame.faults else fault.start - BEFORE_S
                 # A fault that was still active at the deadline may be why an earlier failure lasted.

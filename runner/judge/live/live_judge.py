@@ -15,9 +15,10 @@ from runner.evidence.findings.finding import Answer, Finding
 from runner.evidence.findings.share import names
 from runner.judge.live import run_end
 from runner.judge.live.live_recovery import NOTHING_SEEN
+from runner.judge.live.live_watch import LiveWatch
 from runner.judge.live.recoveries import Recoveries
 from runner.judge.live.run_so_far import RunSoFar
-from runner.judge.live.statuses import ExpectationStatus, statuses
+from runner.judge.live.statuses import ExpectationStatus, statuses, watch_status
 from runner.judge.live.steady_state import SteadyState, SteadyStatus
 from runner.judge.signals.expressions import (
     patterns,
@@ -29,6 +30,7 @@ from runner.predicates.connections.graph import adjacency
 from runner.predicates.connections.reported import missing_lists
 from runner.predicates.facts.node_bounds import comparable
 from runner.scenario.model import Expectation, Scenario, That
+from runner.scenario.standard.watch import is_watch
 from runner.state.occurrences import Event
 from runner.verification.storage import last_crash_restart
 
@@ -41,6 +43,7 @@ class LiveJudge:
         self._run = RunSoFar(scenario)
         self.history = self._run.history
         self.recoveries = Recoveries(self._run)
+        self.stays_healthy = LiveWatch(self._run)
         self._steady = SteadyState(self._run, derives=derives)
         self._cache: dict[tuple[int, float], tuple[That, Finding]] = {}
         """Results for the latest sample. Each entry keeps its expression so its ``id`` is not reused."""
@@ -56,12 +59,14 @@ class LiveJudge:
 
     def feed(self, event: Event) -> None:
         """Process one journaled event."""
+        self.stays_healthy.follow(event)
         for snapshot in self.history.feed(event):
             self._cache.clear()
             if self.history.zero is None:  # the timeline has not begun
                 self._steady.feed(snapshot)
             else:
                 self.recoveries.feed(snapshot)
+                self.stays_healthy.feed(snapshot.t)
 
     def evaluate(self, that: That, *, since: float = 0.0) -> Finding:
         """Evaluate a trigger, a condition that the engine waits for, on the latest sample.
@@ -156,7 +161,11 @@ class LiveJudge:
         return [
             status
             for expectation in self.scenario.expect
-            for status in statuses(self._run, self._steady, self.recoveries, expectation, now)
+            for status in (
+                [watch_status(self.stays_healthy, now)]
+                if is_watch(expectation)
+                else statuses(self._run, self._steady, self.recoveries, expectation, now)
+            )
         ]
 
     def learnt(self) -> dict[str, float]:

@@ -80,7 +80,7 @@ class Recoveries:
     def standard_recovery(self, now: float) -> RecoveryStatus:
         """Return whether the network has recovered at ``now`` (run clock); it has without standard checks."""
         expectation = next((one for one in self._run.scenario.expect if one.name == RECOVERY), None)
-        groups = self._fault_groups(now) if expectation else []
+        groups = self.groups(now) if expectation else []
         if expectation is None or not groups:
             return RecoveryStatus(has_recovered=True)
         if groups[-1].end > now:
@@ -115,7 +115,8 @@ class Recoveries:
             if one.expectation.of != "faults"
         )
 
-    def _fault_groups(self, now: float) -> list[FaultGroup]:
+    def groups(self, now: float) -> list[FaultGroup]:
+        """Return the groups of the faults that have begun. One that is not over ends at inf."""
         begun = (one for one in self._run.history.occurrences.values() if one.start <= now)
         groups = fault_groups(
             (one, in_effect_at(one) if one.permanent else self._run.ended_at(one)) for one in begun
@@ -148,7 +149,7 @@ class Recoveries:
         return self._recoveries[key]
 
     def _open_standard(self, expectation: Expectation, now: float) -> list[tuple[str, LiveRecovery]]:
-        groups = self._fault_groups(now)
+        groups = self.groups(now)
         recovery = self._standard_tracker(expectation, groups) if groups and groups[-1].end <= now else None
         return [(groups[-1].last.name, recovery)] if recovery else []
 
@@ -167,7 +168,7 @@ class Recoveries:
                 self._feed(recovery, snapshot.t, "", OtherFaults())
 
     def _follow_turns(self, t: float) -> None:
-        steps = {fault.step for group in self._fault_groups(t)[-1:] for fault in group.faults}
+        steps = {fault.step for group in self.groups(t)[-1:] for fault in group.faults}
         finding = self._run.standard_invariant("proposes", steps)
         if finding.failing_period:  # the verdict may need a few more samples than this for a violation
             self._awaits_turns_until = t + 2 * LATER_S

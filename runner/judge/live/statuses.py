@@ -8,11 +8,13 @@ from typing import Literal
 from runner.evidence.findings.finding import Answer
 from runner.judge.excuses.other_faults import EDGE_S
 from runner.judge.live.live_recovery import NOTHING_SEEN, LiveRecovery
+from runner.judge.live.live_watch import LiveWatch
 from runner.judge.live.recoveries import Recoveries
 from runner.judge.live.run_so_far import RunSoFar
 from runner.judge.live.steady_state import SteadyState
 from runner.scenario.checks.waivers import for_steps
 from runner.scenario.model import All, Expectation
+from runner.scenario.standard.watch import WATCH
 from runner.state.occurrences import Occurrence
 
 
@@ -48,6 +50,15 @@ def statuses(
     return [
         replace(one, left_s=0.0) if expectation.standard and one.state == "held" else one for one in opened
     ]
+
+
+def watch_status(watch: LiveWatch, now: float) -> ExpectationStatus:
+    """Return the status of ``stays healthy``. A failure within its tolerance has no result yet."""
+    if now < watch.opens:
+        return ExpectationStatus(WATCH, "always", "", "waits", Answer.UNKNOWN, "waits for the last deadline")
+    is_tolerated = watch.last.answer is Answer.VIOLATED and not watch.has_failed
+    answer = Answer.UNKNOWN if is_tolerated else watch.last.answer
+    return ExpectationStatus(WATCH, "always", "", "open", answer, watch.last.reason)
 
 
 def _before_status(run: RunSoFar, steady: SteadyState, expectation: Expectation) -> ExpectationStatus:

@@ -13,14 +13,17 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
+from runner.evidence.findings.spans import Spans
+from runner.judge.excuses.host_stalls import MAX_AFTERMATH_S, NEIGHBOUR
 from runner.judge.excuses.other_faults import EDGE_S, OtherFaults
-from runner.judge.verdict.outcome import abnormal_end
+from runner.judge.verdict.outcome import LET_FINISH, abnormal_end
 from runner.judge.windows import window_bounds
 from runner.judge.windows.frame import Frame
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver
 from runner.scenario.checks.waivers import conditions, for_steps, step_waivers, without_nodes
 from runner.scenario.model import All, Expectation, Network, Scenario
+from runner.scenario.standard.watch import is_watch, watch_opens
 from runner.state.healthy_quorum import HealthyQuorums
 from runner.state.index import JournalIndex
 from runner.state.occurrences import Occurrence
@@ -102,10 +105,15 @@ def standard_frames(
         yield StandardFrame(expectation, frame)
         return
     groups, check = groups_of(index, proofs), conditions(expectation)[0].predicate.name
+    if is_watch(expectation):
+        yield from _watch(expectation, scenario, index, groups, frame)
+        return
     # The final stop belongs to no step. Its window needs the last samples, from after the recovery.
     has_final_stop = index.judged_until > index.closed and index.end_reason != "violated"
     judges_final_stop = has_final_stop and check == "no_crash"
     waived_until = frame.closes - 2 * frame.sample_s if judges_final_stop else frame.closes
+    if scenario.watch and groups:
+        waived_until = min(waived_until, watch_opens(scenario, groups[-1].end))
     if index.judged_until > index.observed_until and STANDARD[check].on_blocks:
         opens, closes = frame.closes, index.judged_until
         part = replace(frame, opens=opens, deadline=opens, closes=closes, spans=((opens, closes),))
@@ -119,6 +127,26 @@ def standard_frames(
         part = replace(part, split_at=closes if closes < frame.closes else inf)
         if conditions(owed := for_steps(expectation, steps, scenario.network)):
             yield StandardFrame(owed, part)
+
+
+def _watch(
+    expectation: Expectation, scenario: Scenario, index: JournalIndex, groups: list[FaultGroup], run: Frame
+) -> Iterator[StandardFrame]:
+    """Yield the window of ``stays healthy``: the ``run`` after its last deadline, less any overload."""
+    quorums = HealthyQuorums(index.header, index, index.model_timeline, index.states)
+    owed = owed_recovery(expectation, groups, quorums, scenario.network) if groups else expectation
+    opens = watch_opens(scenario, groups[-1].end) if groups else run.opens
+    overloads = Spans((one["from"], one["to"]) for one in index.stalls if one.get("cause") == NEIGHBOUR)
+    spans = Spans([(opens, run.closes)] if opens < run.closes else []) - overloads.grow(0.0, MAX_AFTERMATH_S)
+    if owed and spans:
+        opens = spans[0][0]
+        frame = replace(run, opens=opens, deadline=opens, fault_began_at=opens, spans=tuple(spans))
+        caveat = f"not checked for {overloads.total:.0f} s, in which another trial overloaded the host"
+        caveats = (caveat,) if overloads else ()
+        yield StandardFrame(owed, replace(frame, event_period=None, caveats=caveats, is_watch=True))
+    elif owed and not (abnormal_end(index) or index.end_reason == "violated"):
+        reason = "the run ended before the last deadline had passed"
+        yield StandardFrame(owed, replace(run, spans=(), why_unknown=reason, remedy=LET_FINISH))
 
 
 def _waiver_periods(
@@ -177,10 +205,13 @@ def _recoveries(
         is_last = number == len(groups)
         until = index.closed if is_last else groups[number].start - EDGE_S
         was_stopped = is_last and (abnormal_end(index) or index.end_reason == "violated")
+        closes = until
+        if is_last and scenario.watch:  # 'stays healthy' takes over
+            closes = min(until, max(frame.closes, watch_opens(scenario, group.end)))
         watched = replace(
             frame,
-            closes=until,
-            spans=((frame.opens, max(frame.opens, until)),),
+            closes=closes,
+            spans=((frame.opens, max(frame.opens, closes)),),
             run_end=until,
             cut_short=frame.cut_short if was_stopped else "",
         )

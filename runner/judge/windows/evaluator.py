@@ -16,12 +16,14 @@ from runner.evidence.decision.claimed_period import COMMAND_S
 from runner.evidence.findings.finding import Answer
 from runner.evidence.findings.spans import NEVER, Span, Spans
 from runner.evidence.observed.visibility import exceeds_resolution, resolution_s
-from runner.judge.excuses.host_stalls import HostStalls
+from runner.judge.excuses.host_stalls import MAX_AFTERMATH_S, HostStalls
 from runner.judge.excuses.table import Excuse, times_of
 from runner.judge.signals.sample_results import EPSILON, SampleResult
 from runner.judge.signals.signal import Period, Seen, Signal
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.window_rules import (
+    LAPSE_SHARE,
+    RECURRENCES,
     Reading,
     Recovers,
     Recovery,
@@ -158,7 +160,7 @@ class Evaluation:
         violations = list(Throughout(frame.tolerate_s, self.notice_s).violations(best))
         if self.refutation:
             return self.refutation.answer, violations
-        if violations:
+        if violations := violations or self._frequent_lapses(best):
             return Answer.VIOLATED, violations
         worst = self.worst(frame.sample_s)
         for answer, reading in ((Answer.VIOLATED, best), (Answer.UNKNOWN, worst)):
@@ -168,8 +170,27 @@ class Evaluation:
         possible = list(Throughout(frame.tolerate_s).violations(worst))
         if is_open_ended:
             passing = self.signal.spans(Seen.MET, Seen.EARLY, Seen.IDLE)
-            possible += [failure for failure in worst.failures()[-1:] if not passing.overlapping(failure[1])]
+            possible += (
+                (start, end)
+                for start, end in worst.failures()[-1:]
+                # A watch ends once its conditions are met, so a brief failure began in the final reads.
+                if not passing.overlapping(end)
+                and (not frame.is_watch or exceeds_resolution(end - start, frame.sample_s))
+            )
         return (Answer.HELD if worst.met and not possible else Answer.UNKNOWN), possible
+
+    def _frequent_lapses(self, best: Reading) -> list[Span]:
+        """Return the tolerated failures of a watch that no stall came near, if they add up."""
+        if not self.frame.is_watch:
+            return []
+        lapses = [
+            (start, end)
+            for start, end in best.failures()
+            if exceeds_resolution(end - start, self.frame.sample_s)
+            and not self.frame.stalls.between(start - self.notice_s - MAX_AFTERMATH_S, end)
+        ]
+        adds_up = len(lapses) >= RECURRENCES and Spans(lapses).total >= LAPSE_SHARE * self.window.total
+        return lapses if adds_up else []
 
     # -- recovers
 

@@ -53,6 +53,8 @@ class Frame:
 
     split_at: float = field(default=inf, kw_only=True)
     """When a standard invariant's window closes before the run's end, because its waivers change."""
+    is_watch: bool = field(default=False, kw_only=True)
+    """Whether it is the window of ``stays healthy``, which may last for hours."""
     event_period: Span | None = None
     """The period in which forbidden events count, if it is wider than ``spans``."""
     caveats: tuple[str, ...] = ()

@@ -23,8 +23,10 @@ def held(window: Window, track: Track) -> Wording:
     last = next(sample.finding for sample in reversed(samples) if sample.answer is Answer.HELD)
     caveats = [*last.caveats, *filter(None, [track.exempted_failure])]
     if tolerated := sum(sample.answer is Answer.VIOLATED for sample in samples):
-        caveats.append(f"the condition failed in {tolerated} samples, within 'tolerate'")
-    if window.frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):
+        limit = "the failover limit" if window.frame.is_watch else "'tolerate'"
+        caveats.append(f"the condition failed in {tolerated} samples, within {limit}")
+    has_own_tolerance = window.frame.tolerate_s and not window.frame.is_watch
+    if has_own_tolerance and any(progress_fact(part) for part in conjuncts(track.that)):
         caveats.append("'tolerate' adds to the time that 'progress' waits for a rise")
     if idle := sum(sample.finding.neutral and not sample.finding.early for sample in samples):
         caveats.append(f"there was no node to check in {idle} of {len(samples)} samples")
@@ -54,7 +56,9 @@ def violation(window: Window, track: Track, failures: Sequence[Span]) -> Wording
         text += (
             f" (in {len(failed)} of {sum(not one.finding.neutral for one in track.sample_results)} samples)"
         )
-    if window.frame.tolerate_s:
+    if window.frame.is_watch and all(end - start <= window.frame.tolerate_s for start, end in failures):
+        text += f", {len(failures)} times without a fault"
+    elif window.frame.tolerate_s:
         text += f", for longer than the tolerated {window.frame.tolerate_s:g} s"
     failed_at, recurs = failed[0].failed_at, failed[0].is_gap
     if failed_at and (excess := failed[0].finding.excess):

@@ -168,6 +168,8 @@ class Recovers:
 
 RECURRENCES = 3
 """The number of brief failures that shows a pattern."""
+LAPSE_SHARE = 0.02
+"""The fraction of a watch that failures within its tolerance may take together."""
 
 
 def recurs_until(lapses: Sequence[Span], sample_s: float) -> float:

@@ -9,6 +9,8 @@ from faults.fields import Duration
 from runner.plan.model import Plan
 from runner.plan.periods import expected_period_s
 from runner.plan.render.estimate import RECOVERY_S, estimate
+from runner.scenario.checks.windows import HOLD_S
+from runner.scenario.standard.watch import watch_opens
 
 SET_UP_S = 12.0
 """The assumed time for starting the network, reaching its steady state, the final audit and the stop."""
@@ -41,4 +43,7 @@ def expected_duration_s(plan: Plan, *, brief: bool) -> float:
         for one in plan.scenario.explicit
         if one.phase == "after"
     ]
-    return SET_UP_S + total_s + max([RECOVERY_S, *watched])
+    end_s = total_s + max([RECOVERY_S, *watched])
+    if plan.scenario.watch:
+        end_s = max(end_s, watch_opens(plan.scenario, total_s) + HOLD_S, seconds(plan.scenario.watch))
+    return SET_UP_S + end_s

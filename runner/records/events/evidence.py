@@ -39,8 +39,11 @@ class HostStallEvent(FromHost, Since):
     event: NotRequired[Literal["host_stall"]]
     to: float
     lost_s: float
-    cause: Literal["suspended", "cpu", "throttled", "steal", "io", "memory", "start", "unobserved"]
-    """``unobserved`` is the runner's own: it began a node's readiness check that late."""
+    cause: Literal[
+        "suspended", "cpu", "throttled", "steal", "io", "memory", "start", "unobserved", "neighbour"
+    ]
+    """The last two are the runner's own. ``unobserved``: it began a node's readiness check that late.
+    ``neighbour``: another trial of its gate was overloading the host."""
 
 
 class SweepEvent(Stamped):

@@ -31,6 +31,7 @@ TOP_KEYS = (
     "timeline",
     "recovery",
     "extra_recovery",
+    "watch",
     "pace",
     "waive",
     "expect",
@@ -68,5 +69,10 @@ class TopFields(StandardFields):
     """Random seed for target selection. ``--seed`` overrides it. Default: random."""
     predicates: str | list[str] | None = None
     """Python files that define custom predicates, relative to the scenario. Requires ``--allow-exec``."""
+    watch: DurationField | None = None
+    """Least duration of the run, from its steady state (format 2). The last recovery is watched for its whole
+    deadline, and the check ``stays healthy`` then applies until the end. In a gate, the trial runs beside the
+    others for as long as they last, and takes no job's slot. Default: the run ends after its last recovery.
+    """
     limits: Limits | None = None
     """Safety limits, such as the blast radius and the maximum duration."""

@@ -16,7 +16,7 @@ third of the default deadline, but never exceeds ``recovery``. With a default of
 
 ``seatrial run``, ``seatrial replay`` and ``seatrial.run`` watch the last recovery until the deadline, and
 about three blocks longer. Every other recovery is watched until the checks have held for about 5 s and one
-more block. The standard gate watches a whole deadline in its scenario ``relapse``.
+more block. The standard gate watches a whole deadline in its scenario ``long``.
 """
 
 from __future__ import annotations

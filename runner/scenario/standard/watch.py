@@ -1,0 +1,44 @@
+"""The check ``stays healthy``, of a scenario with ``watch``.
+
+The last recovery is watched for its whole deadline, and 8 s longer. From then until the end of the run, the
+conditions of the full recovery must go on holding. So must the scenario's ``pace``.
+
+Over hours, a healthy network pauses now and then, for example for an election. So a failure is a violation if
+it outlasts the failover limit. Shorter ones are a violation if at least three outlast the resolution, and
+together take 2% of the time. A failure that is in progress at the end prolongs the run until it is decided.
+
+Time in which the host stalled does not count towards a violation, however mild the stall. While another trial
+of the gate overloads the host, and for 8 s afterwards, none of these conditions is checked. Crashes,
+conflicts and the other checks of the whole run apply without any such allowance.
+
+A waiver of a recovery check for a step also covers the later steps and this check, because the waived damage
+may last. That does not apply to an upgrade. Any other waiver for the last step ends when this check begins.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from runner.scenario.model import Expectation, Named, Scenario
+from runner.scenario.standard.deadline import deadline_of
+
+WATCH = "stays healthy"
+AFTER_DEADLINE_S = 8.0
+"""How long the last recovery is watched beyond its deadline, so that a relapse just before that shows."""
+
+
+def is_watch(expectation: Expectation) -> bool:
+    """Return whether an expectation is this check."""
+    return expectation.standard and expectation.name == WATCH
+
+
+def watch_opens(scenario: Scenario, faults_end: float) -> float:
+    """Return when the check begins, on the clock on which the last fault ended."""
+    return faults_end + deadline_of(scenario).seconds + AFTER_DEADLINE_S
+
+
+def pace_conditions(scenario: Scenario) -> Iterator[Named]:
+    """Yield the rates of progress to which the chain must return after the last fault."""
+    for that in (one.that for one in scenario.explicit if (one.phase, one.of) == ("after", "faults")):
+        if isinstance(that, Named) and that.predicate.name == "progress" and vars(that.predicate)["rate"]:
+            yield that
