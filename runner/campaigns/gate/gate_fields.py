@@ -133,6 +133,8 @@ class SeriesFields(Values):
     """Network file to use instead of the scenario's own."""
     name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
     """Name in reports, which must be unique in the gate. Default: the scenario's name."""
+    formerly: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
+    """With ``candidate``, an earlier name by which ``skip`` and ``skip_if_unsupported`` may refer to it."""
     trial: str | None = None
     """With ``candidate``, a label for entries that share their trials: their faults follow each other, each
     after the recovery from the last. Entries stay apart if they differ in more than their faults, such as a

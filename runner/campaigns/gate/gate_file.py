@@ -98,7 +98,8 @@ def read_gate(
         reasons = "; ".join(f"{name}: {reason}" for name, reason in reader.left_out.items())
         report.add(("scenarios",), f"the network supports none of the scenarios ({reasons})", key=True)
     if reader.base and not report.found:
-        report.found += scope.unknown_skips(reader.base, reader.names)
+        former_names = (item.formerly for item in fields.scenarios)
+        report.found += scope.unknown_skips(reader.base, [*reader.names, *filter(None, former_names)])
     notes = tuple(dict.fromkeys(report.notes))
     _check_never(fields.rules.never, reader.scenarios, report)
     _check_covers(fields.rules.covers, report)
@@ -163,7 +164,10 @@ def _with_scope(gate: Gate, fields: GateFields, reader: _Reader) -> Gate:
     return replace(
         gate,
         candidate=candidate_of(Traits(reader.base)),
-        caveats=(*scope.caveats(reader.base), *(text for one in gate.series for text in one.caveats)),
+        caveats=(
+            *scope.caveats(reader.base),
+            *(text for one in gate.series for text in scope.of_series(one)),
+        ),
         left_out={**gate.left_out, **missing},
         gaps=tuple(known_gaps(reader.base.network, reader.scenarios, reader.unmet)),
         accept=accepted_differences(reader.base),
@@ -333,7 +337,9 @@ class _Reader:
             if not item.times:  # it might never have run, so it is no limit of a launch
                 del self.left_out[series.name]
                 self._spared.append(series.name)
-        return [(pair[0], _with_host_needs(*pair)) for pair in loaded] if self._fields.candidate else loaded
+        if not self._fields.candidate:
+            return loaded
+        return [(scenario, _with_host_needs(scenario, one, item)) for scenario, one in loaded]
 
     def _on_candidate(
         self, series: Series, raw: Mapping[str, Any], item: SeriesFields, loc: Loc
@@ -362,6 +368,8 @@ class _Reader:
                 self._report.add(loc, f"{item.file} needs a timeline with at least one step")
         else:
             try:
+                if reason_to_skip := Traits(base).skips.get(item.formerly or ""):
+                    raise Unsupported(reason_to_skip)
                 return [on_candidate(series, content, Traits(base))]
             except Unsupported as reason:
                 self.left_out[series.name] = str(reason)
@@ -455,6 +463,8 @@ class _Reader:
             ignores=tuple(one for one in never if one not in checked_predicates(scenario)),
             partial=tuple(one for one in never if one in windowed_predicates(scenario)),
             has_faults=bool(scenario.timeline),
+            is_long=scenario.watch is not None,
+            overloads_host=any(step.fault.overload() for step in scenario.timeline),
         )
 
     def _network_path(self, item: SeriesFields, raw_scenario: Mapping[str, Any]) -> str:
@@ -484,9 +494,10 @@ class _Reader:
         return self._document.scalar_texts.get(loc) or format_scalar(value)
 
 
-def _with_host_needs(scenario: Scenario, series: Series) -> Series:
+def _with_host_needs(scenario: Scenario, series: Series, item: SeriesFields) -> Series:
     """Let a host leave a candidate's series out only if the network file accepts that."""
-    if series.optional and (not series.times or series.name in scope.skipped_if_unsupported(scenario)):
+    is_accepted = not {series.name, item.formerly}.isdisjoint(scope.skipped_if_unsupported(scenario))
+    if series.optional and (not series.times or is_accepted):
         return series
     needs = HostNeeds(
         scenario=series.name, requirements=[*step_requirements(scenario)], is_optional=series.optional

@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 from pydantic import BeforeValidator, Field
 
-from faults.fields import DurationField, Values, as_list
+from faults.fields import DurationField, NamesField, Values, as_list
 from runner.evidence.findings.share import PercentField
 from runner.networks.description import Setup
 
@@ -78,6 +78,15 @@ class PortableStepFields(Values):
     ``spare_validator`` also needs a validator in that group. The ``measure`` of a step that is left out
     passes to the step above it, unless that has its own.
     """
+    skip_with: NamesField = ()
+    """Scenarios of the standard gate that inject the same fault. The step is left out, with a note, if the
+    network file or a preset skips one of them. It is also left out if the network lacks its ``role``, cannot
+    start a killed node again, or has no more nodes than the steps in its ``but``. A ``power_loss`` or
+    ``fsync`` is left out if this machine cannot inject it, and any other fault if ``skip_if_unsupported``
+    names one of the scenarios. Later steps may name such a step in ``but``.
+    """
+    setup: list[Setup] | None = None
+    """Set-up steps that only this step needs. They follow those of the scenario, unless it is left out."""
     role: RolesField = Field(default_factory=list)
     """Narrows the fault's targets to the first of these roles that the network has, in place of ``of`` and
     ``where``. It is an error if the network has none. ``leader``, ``proposer``: the nodes whose fact

@@ -66,6 +66,9 @@ def fit(data: Mapping[str, Any], traits: Traits) -> Fitted:
     if no_folder:  # any other reason comes first, because a data folder would not help then
         raise no_folder
     overrides = dict(_spared_workloads(timeline.steps, traits))
+    kept = (data["timeline"][index] for index in dict.fromkeys(one.source for one in timeline.steps))
+    if added := [one for step in kept for one in step.get("setup") or ()]:
+        overrides["setup",] = [*as_list(data.get("setup", [])), *added]
     origins = {str(one.step["name"]): one.origin for one in timeline.steps if "name" in one.step}
     waivers = {("waive",): data.get("waive", []), ("network", "waive"): traits.raw_network.get("waive", [])}
     for loc, declared in waivers.items():

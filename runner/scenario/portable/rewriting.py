@@ -61,12 +61,12 @@ def _stripped(document: Document) -> Document:
 def _rewritten(written: Document, fitted: fitting.Fitted, traits: Traits) -> Document:
     document = _with_steps(deepcopy(written), fitted.steps)
     data = document.data
-    own = {key: data.pop(key) for key in PortableFields.model_fields if key in data}
     for (*parents, key), value in fitted.overrides.items():
         parent = data
         for part in parents:
             parent = parent[part]
         parent[key] = value
+    own = {key: data.pop(key) for key in PortableFields.model_fields if key in data}
     if "extra_recovery" in own and (longer := fitting.longer_recovery(own["extra_recovery"], traits)):
         data["recovery"] = longer
     expectation = fitting.pace_expectation(own["pace"], traits) if "pace" in own else None

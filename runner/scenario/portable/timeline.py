@@ -10,6 +10,7 @@ from typing import Any
 from faults.fields import Targets, as_list
 from runner.scenario.checks.waivers import is_named
 from runner.scenario.model import Group
+from runner.scenario.portable.dispensable_steps import why_dispensed
 from runner.scenario.portable.fields import PortableStepFields, Role
 from runner.scenario.portable.needs import WHY_UNMET, removal_of, why_left_out
 from runner.scenario.portable.raw_steps import (
@@ -29,6 +30,7 @@ from runner.scenario.portable.traits import Traits, Unsupported
 from runner.scenario.standard.voting_power import POWER, power_facts
 
 GROUP = "$group"
+SKIP_WITH = "skip_with"
 
 
 @dataclass(frozen=True)
@@ -64,11 +66,14 @@ def fit_timeline(written: Sequence[RawStep], traits: Traits) -> Timeline:
     """Fit steps whose portable keys are valid. Raises Unsupported."""
     timeline = Timeline()
     repetitions: dict[str, list[str]] = {}
+    dispensed: list[str] = []
     for each, adjacent in groupby(enumerate(written), key=lambda item: item[1].get("each")):
         block = {index: _with_references(step, repetitions) for index, step in adjacent}
         if each is None:
             for index, step in block.items():
-                timeline.add([*_fit(index, step, traits, timeline.notes)], step)
+                fitted = _fit_or_dispense(index, _without_spared(step, dispensed), traits, timeline)
+                timeline.add(fitted, step)
+                dispensed += [written_name(step)] * (not fitted and SKIP_WITH in step)
             continue
         repeated = _for_each(traits.groups if each == "group" else traits.changed_groups, block, traits)
         for one in (one for one in repeated.steps if one.origin):
@@ -76,6 +81,33 @@ def fit_timeline(written: Sequence[RawStep], traits: Traits) -> Timeline:
         timeline.add(repeated.steps, block[max(block)])
         timeline.notes += repeated.notes
     return timeline
+
+
+def _fit_or_dispense(index: int, step: RawStep, traits: Traits, timeline: Timeline) -> list[FittedStep]:
+    """Return the ordinary steps for a written one. With ``skip_with``, the scenario can do without it."""
+    try:
+        fitted = [*_fit(index, step, traits, timeline.notes)]
+    except Unsupported as obstacle:
+        if SKIP_WITH not in step:
+            raise
+        reason = str(obstacle)
+    else:
+        if not (fitted and SKIP_WITH in step):
+            return fitted
+        earlier = [one.origin for one in timeline.steps]
+        if not (reason := why_dispensed(step, as_list(step[SKIP_WITH]), earlier, traits)):
+            return fitted
+    timeline.notes.append(f"the step {step.get('name', index + 1)} is left out: {reason}")
+    return []
+
+
+def _without_spared(step: RawStep, names: Sequence[str]) -> RawStep:
+    """Return a step whose ``but`` lacks these names."""
+    fault = fault_of(step)
+    spared = as_list(fault.pop("but", []))
+    if (kept := [one for one in spared if one not in names]) == spared:
+        return step
+    return {**step, kind_of(step): fault | ({"but": kept} if kept else {})}
 
 
 def _for_each(groups: Sequence[Group], block: Mapping[int, RawStep], traits: Traits) -> Timeline:

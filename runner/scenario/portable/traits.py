@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
+from faults.fields import as_list
 from faults.node_pool import NodeInfo
 from runner.networks.drivers import nodes_of
 from runner.scenario.model import Group, Network, Scenario
-from runner.scenario.observers.observe import facts_of, queries_of
+from runner.scenario.observers.observe import facts_of, protocols_of, queries_of
 from runner.scenario.problems import Loc
 
 
@@ -66,6 +67,19 @@ class Traits:
     def halt(self) -> dict[str, Any]:
         """The planned halt as written; empty if there is none."""
         return dict(self.raw_network.get("halt", {}))
+
+    @cached_property
+    def skips(self) -> dict[str, str]:
+        """The gate's scenarios that the network file or a preset skips, each with the reason."""
+        protocols = protocols_of(self.network.observe, self.network.groups).values()
+        own = self.raw_network.get("skip", {})
+        skips = {name: reason for protocol in protocols for name, reason in protocol.skip.items()}
+        return skips | {name: f"skipped by the network file: {reason}" for name, reason in own.items()}
+
+    @property
+    def skips_if_unsupported(self) -> list[str]:
+        """The scenarios that the network file does without on a host that cannot run them."""
+        return list(as_list(self.raw_network.get("skip_if_unsupported", [])))
 
     @cached_property
     def voters(self) -> list[NodeInfo]:

@@ -11,8 +11,16 @@ from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.model import GateTrial
 from runner.campaigns.trials.trial_results import read_result
 from runner.cli.main import main
+from runner.scenario.portable.dispensable_steps import WHY_HOST_CANNOT
 from tests.released.test_released import HERE
 from tests.runner.campaigns.builders import BAD, GOOD, gate
+
+
+@pytest.fixture(autouse=True)
+def capable_host(monkeypatch):
+    """Plan the same faults with and without root."""
+    for kind in WHY_HOST_CANNOT:
+        monkeypatch.setitem(WHY_HOST_CANNOT, kind, str)
 
 
 @pytest.fixture(scope="module")

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
 import yaml
 
-from faults.fields import as_list
 from runner.campaigns.gate.tally import short_list
+from runner.campaigns.model import Series
 from runner.records.difference_waivers import ACCEPT
 from runner.scenario.document import yaml_parser
 from runner.scenario.document.overrides import read_file
@@ -31,9 +32,12 @@ def standard_scenarios(*, on_demand: bool = False) -> list[str]:
 
     ``on_demand`` includes those that run only to confirm a suspected difference.
     """
-    entries = yaml.safe_load(standard_gate().read_bytes())["scenarios"]
-    kept = (one for one in entries if not one.get("instead") and (on_demand or one.get("times", 1)))
+    kept = (one for one in _entries() if not one.get("instead") and (on_demand or one.get("times", 1)))
     return [one.get("name", Path(one["file"]).stem) for one in kept]
+
+
+def _entries() -> list[dict[str, Any]]:
+    return list(yaml.safe_load(standard_gate().read_bytes())["scenarios"])
 
 
 def missing_from_copy(names: Collection[str]) -> dict[str, str]:
@@ -43,12 +47,13 @@ def missing_from_copy(names: Collection[str]) -> dict[str, str]:
 
 def skipped_if_unsupported(scenario: Scenario) -> list[str]:
     """Return the scenarios that the network file does without on a host that cannot run them."""
-    return list(as_list(scenario.resolved["network"].get(IF_UNSUPPORTED, [])))
+    return Traits(scenario).skips_if_unsupported
 
 
 def unknown_skips(base: Scenario, names: Collection[str]) -> Iterator[Problem]:
     """Report the scenarios that the network skips, if neither this gate nor the standard one has them."""
-    known, file = sorted({*names, *standard_scenarios(on_demand=True)}), base.network.file
+    former_names = (one["formerly"] for one in _entries() if "formerly" in one)
+    known, file = sorted({*names, *standard_scenarios(on_demand=True), *former_names}), base.network.file
     skips = [("skip", name) for name in base.resolved["network"].get("skip", ())]
     skips += [(IF_UNSUPPORTED, name) for name in skipped_if_unsupported(base)]
     for key, name in (skip for skip in skips if skip[1] not in known):
@@ -66,6 +71,13 @@ def without_candidate(scenarios: Iterable[Scenario]) -> Iterator[str]:
         for one in scenarios
     ):
         yield "nothing was compared with a previous version: the gate file lacks 'candidate: true'"
+
+
+def of_series(series: Series) -> Sequence[str]:
+    """Return the notes on a series. The long trial's steps have the names of other scenarios' steps."""
+    if series.is_long and series.caveats:
+        return [f"in {series.name}, {'; '.join(series.caveats)}"]
+    return series.caveats
 
 
 def caveats(base: Scenario) -> Iterator[str]:
