@@ -124,6 +124,7 @@ class CallTrial:
         for fields in rounds.event_fields():
             event = {"event": "answers", "t": self.now, "from": began, "step": step, **fields}
             self.events.append(json.loads(json.dumps(event)))
+        self.events += [{"event": "old_blocks", **fields} for fields in rounds.old_block_fields]
         if step:
             self.periods.append(Period(step, began - 30, began, frozenset(previous), frozenset(candidate)))
         self.now += ROUND_GAP_S
@@ -150,6 +151,7 @@ class CallTrial:
 
 
 def compared(design, periods, events, stalls=()):
-    trial = ComparedTrial(None, SimpleNamespace(stalls=stalls), design, periods, {"answers": events})
+    by_kind = {kind: [one for one in events if one["event"] == kind] for kind in ("answers", "old_blocks")}
+    trial = ComparedTrial(network_scenario(), SimpleNamespace(stalls=stalls), design, periods, by_kind)
     answers, metrics = answer_changes(trial), metric_changes(trial)
     return answers[0] + metrics[0], answers[1] + metrics[1]

@@ -14,6 +14,7 @@ from runner.engine.calls import responses
 from runner.engine.calls.arguments import Arguments, Finality, label
 from runner.engine.calls.catalogue import GroupCall, calls_of
 from runner.engine.calls.client import CallClient, Request
+from runner.engine.calls.old_blocks import OldBlocks, Reader
 from runner.engine.calls.recording import Recording
 from runner.observers.json_path import find
 from runner.scenario.model import Group, Scenario
@@ -64,10 +65,14 @@ class GroupRounds:
         self._new: list[Arguments] = []
         self._deadline = 0.0
         self._round: Round
+        self._old_blocks = OldBlocks(list(self._recordings))
+        self.old_block_fields: list[dict[str, Any]] = []
+        """The fields of the last round's ``old_blocks`` events."""
 
     def run(self, this: Round) -> None:
-        """Send the calls, within about ``ROUND_S``."""
+        """Send the calls, within about ``ROUND_S``, and then those about old blocks."""
         self._round, self._deadline = this, time.monotonic() + ROUND_S
+        self.old_block_fields = []
         earlier = [*self._old, *self._new]
         self._old = earlier[:1] + earlier[1:][-OLD_BLOCKS:]
         for call, recording in self._recordings.items():
@@ -83,6 +88,16 @@ class GroupRounds:
             self._pause(for_tip=number == 1)
             self._ask_all([call for call in plain if number == 1 or call.about == "node"])
         subscriptions.join()
+        self._read_old_blocks()
+
+    def _read_old_blocks(self) -> None:
+        this, final = self._round, self._finality.final(self._facts())
+        reader = Reader(this.client, this.facts(), self._salt)
+        if this.candidate:
+            compared = self._old_blocks.compare(reader, this.candidate, final)
+            self.old_block_fields = [{"group": self.group.name, **fields} for fields in compared]
+        else:
+            self._old_blocks.record(reader, this.previous, final, precedes_halt=this.precedes_halt)
 
     def event_fields(self) -> Iterator[dict[str, Any]]:
         """Yield each call's part of the ``answers`` events of the last round."""

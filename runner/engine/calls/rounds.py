@@ -14,9 +14,11 @@ from runner.engine.calls.arguments import Writes
 from runner.engine.calls.client import CallClient
 from runner.engine.calls.group_round import NEW_BLOCKS, GroupRounds, Round
 from runner.engine.interfaces import EventLoop
+from runner.engine.wait_notices import REPEAT_S, WaitNotices
 from runner.judge.live.live_judge import LiveJudge
 from runner.records.events.base import since
-from runner.records.events.calls import AnswersEvent
+from runner.records.events.calls import AnswersEvent, OldBlocksEvent
+from runner.records.events.run import ProgressEvent
 from runner.records.events.writing import emit
 from runner.state.version_periods import VersionPeriods
 
@@ -47,6 +49,7 @@ class CallRounds:
         self._running: dict[GroupRounds, Future[None]] = {}
         self._step: str | None = None
         self._began = 0.0
+        self._notices = WaitNotices(after_s=REPEAT_S)
 
     def follow(self, record: Mapping[str, Any]) -> None:
         """Process one journaled event."""
@@ -84,12 +87,16 @@ class CallRounds:
     def poll(self) -> bool:
         """Journal a round that has ended, and return whether none is in progress."""
         if not all(done.done() for done in self._running.values()):
+            if self._notices.is_due(f"{self._step}", "reading", self._live.clock.now()):
+                emit(self._live.write, ProgressEvent, text="sending the read calls, also about old blocks")
             return False
         ended, self._running = self._running, {}
         for rounds, done in ended.items():
             done.result()
             for fields in rounds.event_fields():
                 emit(self._live.write, AnswersEvent, step=self._step, **fields, **since(self._began))
+            for fields in rounds.old_block_fields:
+                emit(self._live.write, OldBlocksEvent, **fields)
         return True
 
 

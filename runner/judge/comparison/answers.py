@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from runner.judge.comparison.answer_shapes import shape_changes
 from runner.judge.comparison.answer_values import Noise, value_changes
+from runner.judge.comparison.old_blocks import old_block_changes
 from runner.judge.comparison.replies import (
     OPENING,
     CallReplies,
@@ -37,7 +38,8 @@ def answer_changes(trial: ComparedTrial) -> tuple[list[Change], list[Examined]]:
     examined: list[Examined] = []
     unserved: list[str] = []
     precedes_halt = any(event["step"] == "" for event in trial.events["answers"])
-    for call in call_replies(trial, metrics=False):
+    calls = call_replies(trial, metrics=False)
+    for call in calls:
         comparison = _Comparison(call, side_by_side=trial.design == "halves", precedes_halt=precedes_halt)
         found = _one_per_field(comparison.changes())
         changes += found
@@ -56,7 +58,8 @@ def answer_changes(trial: ComparedTrial) -> tuple[list[Change], list[Examined]]:
         examined.append(Examined(ANSWER, "calls of the preset", problem=problem))
     if not any(one.count for one in examined):
         return changes, [Examined(ANSWER, problem="no read call was answered by both versions")]
-    return changes, examined
+    damage, sampled = old_block_changes(trial, calls, changes)
+    return [*changes, *damage], [*examined, *sampled]
 
 
 def _one_per_field(changes: Iterable[Change]) -> list[Change]:

@@ -7,6 +7,8 @@ from runner.records.events.base import Since, Stamped
 
 ITEM, ANY_KEY = "[]", "*"
 """In a path: the items of a list, and the members of an object whose keys are data, such as hashes."""
+OLD_BLOCKS = "old_blocks"
+"""The measure that counts the old heights that a trial compared."""
 Subject = Literal["final", "state", "node", "missing", "metrics"]
 
 
@@ -53,3 +55,37 @@ class AnswersEvent(Stamped, Since):
     contents: Mapping[str, Sequence[str]]
     examples: Mapping[str, tuple[str, str, str]]
     problem: NotRequired[str]
+
+
+class OldBlockChange(TypedDict):
+    """The same change at ``count`` heights, ``among`` those that could have shown it.
+
+    ``error`` is an error instead of an answer, and ``dropped`` one below all heights that are still answered.
+    ``heights`` has the first few, and ``node`` and ``outcome`` belong to the very first.
+    """
+
+    what: str
+    path: Sequence[str]
+    count: int
+    among: int
+    heights: Sequence[int]
+    last: int
+    node: str
+    outcome: str
+
+
+class OldBlocksEvent(Stamped):
+    """How a group's answers to one call changed with the upgrade, at ``compared`` random heights.
+
+    The previous version served the heights ``lowest`` to ``highest``. Since then, ``growth`` were added.
+    """
+
+    event: NotRequired[Literal["old_blocks"]]
+    group: str
+    call: str
+    about: Subject
+    lowest: int
+    highest: int
+    growth: int
+    compared: int
+    changes: Sequence[OldBlockChange]
