@@ -15,10 +15,11 @@ class PowerLoss(Fault, Targets, kind="power_loss", short="of"):
     no FIN, RST or ICMP until it starts again. A peer finds out when it times out, or when it next sends to
     the restarted node. The fault requires ``driver: local``, root, and ``CONFIG_INET_DIAG_DESTROY``.
 
-    Each target's data folder is a 1 GiB ext4 volume on a loop device, so ``mkfs.ext4`` must be installed. The
-    fault is verified if a synced canary file survives, an unsynced one is lost, and the node keeps its data
-    in that folder. Files from ``files`` and ``setup`` always survive. Do not overlap it with a ``starve`` of
-    the same disk: mounting the volume again can remove that limit.
+    Each target's data folder is a sparse ext4 volume on a loop device, as large as the output disk's free
+    space, so ``mkfs.ext4`` must be installed. The fault is verified if a synced canary file survives, an
+    unsynced one is lost, and the node keeps its data in that folder. Files from ``snapshot``, ``files`` and
+    ``setup`` always survive. Do not overlap it with a ``starve`` of the same disk: mounting the volume again
+    can remove that limit.
     """
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:

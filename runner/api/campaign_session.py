@@ -5,6 +5,7 @@ from __future__ import annotations
 import threading
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
@@ -17,9 +18,12 @@ from runner.campaigns import scheduler
 from runner.campaigns.gate.folder import GateFolderError, create_folder
 from runner.campaigns.gate.gate_file import shared_network
 from runner.campaigns.trials.auto_jobs import AutoJobs
+from runner.campaigns.trials.disk_space import trials_that_fit
 from runner.engine.run import RunOptions
 from runner.limits import MAX_JOBS
+from runner.networks.base import NetworkError
 from runner.records.exit_codes import HELD
+from runner.records.run_directory import DirectoryError
 from runner.reports.formatting import count
 
 if TYPE_CHECKING:
@@ -91,10 +95,30 @@ class Session:
         in_cluster: bool = False,
         prefers_auto: bool = False,
     ) -> int:
-        """Return the most trials that may run at once. ``scenarios`` has each series' name and scenario."""
-        if not (self._is_auto or (prefers_auto and self.jobs is None)):
-            return self.jobs or default
-        by_series = {name: scenario for name, scenario in scenarios if scenario}
+        """Return the most trials that may run at once. ``scenarios`` has each series' name and scenario.
+
+        Raises RunError if the output disk has no room for one.
+        """
+        loaded = ((name, scenario) for name, scenario in scenarios if scenario)
+        first = list(islice(loaded, 1))  # a sweep loads its many scenarios only if they are needed
+        try:
+            fitting = trials_that_fit(first[0][1], self.out) if first and not in_cluster else None
+        except (DirectoryError, NetworkError) as error:
+            raise RunError(str(error)) from None
+        jobs = self.jobs or default
+        if self._is_auto or (prefers_auto and self.jobs is None):
+            jobs = self._auto_jobs(
+                dict([*first, *loaded]), default, in_cluster=in_cluster, prefers_auto=prefers_auto
+            )
+        # Leave the room of one trial for what the nodes write, and for a trial that takes no job's slot.
+        if fitting is not None and (spared := max(fitting - 1, 1)) < jobs:
+            self.note(f"{self.out}: the free space allows only {count(spared, 'trial')} at a time")
+            return spared
+        return jobs
+
+    def _auto_jobs(
+        self, by_series: dict[str, Scenario], default: int, *, in_cluster: bool, prefers_auto: bool
+    ) -> int:
         networks = [scenario.network for scenario in by_series.values()]
         if in_cluster or not all(map(_runs_here, networks)):
             self.note(

@@ -9,6 +9,7 @@ The inputs are:
   script sets;
 - folders that node commands name, except those that contain the scenario. Up to 10,000 files are hashed. If a
   folder changes during a trial, only its first 100 files are compared, up to 1 MiB each;
+- each group's ``snapshot``, by the names, sizes and modification times of its files;
 - the files of ``deploy``, Compose's ``.env``, the mounts, configs and environment files that ``docker compose
   config`` resolves, and files included by a relative path without variables;
 - each shell variable that Compose files use and that ``deploy.env`` does not set. Only its hash is stored.
@@ -31,6 +32,8 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, replace
 
 from faults.agent.processes.executables import is_program
+from runner.networks.base import NetworkError
+from runner.networks.snapshots import snapshots_of, survey
 from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.records.running_programs import Running
 from runner.redaction import redact
@@ -62,7 +65,7 @@ class InputFile:
     written: bool = False
     """Whether this data file was written during the run, and so may be an output."""
     replaced: bool = False
-    """Whether this program's content changed during the run."""
+    """Whether this program or snapshot changed during the run."""
     rewritten: bool = False
     """Whether it was written but kept its content, as when a node saves its configuration."""
     kind: Kind = "data"
@@ -200,7 +203,7 @@ class InputHashes:
         known_and_new_files = current_files | self.files
         for path, file in known_and_new_files.items():
             current = current_files.get(path)
-            if current is not None and current.kind == "program":
+            if current is not None and current.kind in ("program", "snapshot"):
                 self.files[path] = replace(file, replaced=current.digest != file.digest)
             else:
                 # A stamp is the size and ctime, so it changes even if the same content is written again.
@@ -228,4 +231,8 @@ class InputHashes:
                 files[reference.path] = InputFile(
                     reference.path, self._digests[key], reference.release, kind=reference.kind
                 )
+            for folder in sorted({*snapshots_of(self._scenario.network, self._scenario.folder).values()}):
+                current = str(folder)
+                with suppress(NetworkError):  # the driver reports it
+                    files[current] = InputFile(current, survey(folder).digest, release=False, kind="snapshot")
         return files

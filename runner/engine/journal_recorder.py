@@ -14,6 +14,7 @@ from runner.records.run_directory import DirectoryError, RunDirectory, require_s
 
 CHECK_INTERVAL_S = 1.0
 _NO_SPACE = re.compile("no space left on device|ENOSPC", re.IGNORECASE)
+_CROSS_DEVICE = re.compile("cross-device link|EXDEV", re.IGNORECASE)
 _OWN_EVENTS = frozenset({"run", "problem", "heal", "healed", "end", "kept"})
 
 
@@ -29,8 +30,13 @@ class JournalRecorder:
         while_reading: Callable[[], None] = lambda: None,
         *,
         tenants: Collection[str] = (),
+        has_limited_overlay: Callable[[str], bool] = lambda node: False,
     ) -> None:
-        """``tenants`` are the nodes whose data is on the directory's disk, and meets no storage fault."""
+        """``tenants`` are the local nodes whose disk no fault fills.
+
+        ``has_limited_overlay`` tells whether a node's data folder is an overlay that cannot rename folders.
+        """
+        self._has_limited_overlay = has_limited_overlay
         self._directory, self._while_reading, self._tenants = directory, while_reading, tenants
         self._journal = Writer(directory.journal)
         self._file = os.open(directory.journal, os.O_RDONLY | os.O_CLOEXEC)
@@ -53,6 +59,15 @@ class JournalRecorder:
         if not self.lost and _NO_SPACE.search(last_words) and event.get("node") in self._tenants:
             self.lost = (
                 f"{self._directory.path}: the output disk is too full for {event['node']}; free some space"
+            )
+        if (
+            not self.lost
+            and _CROSS_DEVICE.search(last_words)
+            and self._has_limited_overlay(event.get("node", ""))
+        ):
+            self.lost = (
+                f"{event['node']} cannot rename a folder of its snapshot, because overlayfs needs root for "
+                "that; run as root, or keep the snapshot and the runs on one XFS or Btrfs file system"
             )
         if self.lost or not self._append(event):
             self._write_after_failure(event)

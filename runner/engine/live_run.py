@@ -56,9 +56,15 @@ from runner.judge.live.live_judge import LiveJudge
 from runner.networks.agents.link import LinkError
 from runner.networks.deploy.driver import DeployedDriver
 from runner.networks.drivers import driver_of, lease_of
+from runner.networks.local import LocalDriver
 from runner.plan import edits, planner
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
-from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes, last_fault_end_s
+from runner.plan.validate.host_requirements import (
+    faulted_disks,
+    filled_disks,
+    intercepted_nodes,
+    last_fault_end_s,
+)
 from runner.records.events.nodes import ProblemEvent
 from runner.records.events.run import (
     EndCause,
@@ -151,9 +157,16 @@ class LiveRun:
         self._events: Events = queue.SimpleQueue()
         self.clock = clock or RunClock()
         network = _network_for(plan, externally_controlled=led)
-        tenants = {*self._names} - {*network.disks, *network.intercepted} if network.driver == "local" else ()
+        tenants = {*self._names} - filled_disks(plan) if network.driver == "local" else ()
         # Judging can outlast the lease.
-        self.record = JournalRecorder(directory, self._keep_lease, tenants=tenants)
+        self.record = JournalRecorder(
+            directory,
+            self._keep_lease,
+            tenants=tenants,
+            has_limited_overlay=lambda node: (
+                isinstance(self.driver, LocalDriver) and self.driver.has_limited_overlay(node)
+            ),
+        )
         self.driver = driver_of(network, folder=self._scenario.folder)
         self.deployment = self.driver if isinstance(self.driver, DeployedDriver) else None
         self.watch = LiveJudge(self._scenario, derives=True)

@@ -238,6 +238,8 @@ class Group:
     versions: Mapping[str, Version] = field(default_factory=dict)
     images: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """Version name → its image, for the ``versions`` of deployed containers and pods."""
+    snapshot: str | None = field(default=None, kw_only=True)
+    """The folder of existing data from which a local node starts, with its variables."""
     helper: bool = field(default=False, kw_only=True)
     stop: StopSettings | None = field(default=None, kw_only=True)
     participants: tuple[str, ...] = field(default=(), kw_only=True)

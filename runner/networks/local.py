@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -32,12 +33,15 @@ from runner.networks.base import Meanwhile, Missing, NetworkError, Report, descr
 from runner.networks.description import DEVNET_PORTS, Group, Network
 from runner.networks.readiness import wait_ready
 from runner.networks.setup_steps import SetupRunner
+from runner.networks.snapshot_sharing import SharedSnapshots
 
 AGENT = state_directories.AGENT
 EXIT_WITHIN_S = 10.0
 HOST = "local"
-DISK_BYTES = 1 << 30
-"""The capacity of a data directory's dedicated file system; only written data takes up space."""
+MIN_DISK_BYTES, MAX_DISK_BYTES = 1 << 30, 8 << 40
+"""The range of a volume's capacity. Only written data takes up space."""
+COPY_WITHIN_S = 900.0
+"""The timeout for copying data into or out of the volumes, and for the sync that ends an overlay."""
 
 
 class LocalDriver:
@@ -58,6 +62,9 @@ class LocalDriver:
         self._state: Path | None = None
         """The directory of undo records for changes that would outlive the agent."""
         self._setup_runner: SetupRunner
+        self._snapshots: SharedSnapshots
+        self._mounted: set[str] = set()
+        """The nodes whose data folder is a volume or an overlay."""
         self._neighbours: Mapping[str, Sequence[str]] = {}
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
@@ -83,6 +90,7 @@ class LocalDriver:
             raise NetworkError(text).caused_by("not_created") from None
         self.nodes = tuple(replace(node, address=addresses[node.name]) for node in self.nodes)
         self._setup_runner = self._create_setup_runner()
+        self._snapshots = SharedSnapshots(self.network, self._run, self.link, self._in_agents_mounts)
 
     def _create_setup_runner(self) -> SetupRunner:
         """Create the runner of the network's set-up steps, and a home folder for them if there are any."""
@@ -97,6 +105,7 @@ class LocalDriver:
             env={**_base_environment(), "HOME": str(home)},
             values=lambda: self._variables(early=True),
             choose=self._select,
+            readable=self.readable_path,
         )
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
@@ -109,8 +118,7 @@ class LocalDriver:
             for name in group.members:
                 (self._run / "data" / name).mkdir(exist_ok=True)
         try:
-            self._setup_runner.before_start(meanwhile)
-            self._setup_runner.snapshot_data(report, meanwhile)
+            self._prepare_data(report, meanwhile)
             self._start_spawner()
             self.link.request(
                 "describe",
@@ -127,6 +135,17 @@ class LocalDriver:
         except LinkError as error:
             raise NetworkError(f"agent request failed: {error}") from None
 
+    def _prepare_data(self, report: Report, meanwhile: Meanwhile) -> None:
+        """Fill the data folders from snapshots and set-up steps, and then mount the nodes' volumes."""
+        self._snapshots.share(self._base, report, meanwhile)
+        self._mounted.update(self._snapshots.overlays)
+        self._setup_runner.before_start(meanwhile)
+        self._setup_runner.snapshot_data(report, meanwhile, but=self._snapshots.overlays)
+        self._mounted.update(self.network.disks)
+        for name in sorted(self._mounted):
+            meanwhile()
+            self.link.request("mount", node=name, within_s=COPY_WITHIN_S)
+
     def set_up_again(self, name: str) -> None:
         """Run the ``after: start`` steps that target this node."""
         try:
@@ -139,11 +158,12 @@ class LocalDriver:
         leftovers: list[str] = []
         if self._agent is None:
             return leftovers
+        within_s = COPY_WITHIN_S if self._mounted else EXIT_WITHIN_S
         with contextlib.suppress(LinkError):  # the agent's exit also cleans up, and is checked below
-            leftovers += self.link.request("bye", within_s=EXIT_WITHIN_S)["left"]
+            leftovers += self.link.request("bye", within_s=within_s)["left"]
         self.link.close()
         try:
-            self._agent.wait(EXIT_WITHIN_S)
+            self._agent.wait(within_s)
         except subprocess.TimeoutExpired:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self._agent.pid, signal.SIGKILL)
@@ -171,15 +191,21 @@ class LocalDriver:
     def readable_path(self, path: Path) -> Path:
         """Return the path at which the runner can read a node's file. Raises OSError.
 
-        A node's volume is mounted only in the mount namespace of the agent's PID 1, its only child.
+        A volume or overlay is mounted only in the mount namespace of the agent's PID 1, its only child.
         """
-        if self._agent is None or not any(
-            path.is_relative_to(self.data_of(node)) for node in self.network.disks
-        ):
+        is_mounted = any(path.is_relative_to(self.data_of(node)) for node in self._mounted)
+        return self._in_agents_mounts(path) if is_mounted else path
+
+    def _in_agents_mounts(self, path: Path) -> Path:
+        if self._agent is None:
             return path
         pid = self._agent.pid
         child_pids = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
         return Path(f"/proc/{child_pids[0]}/root{path}") if child_pids else path
+
+    def has_limited_overlay(self, name: str) -> bool:
+        """Return whether a node's data folder is an overlay that cannot rename the snapshot's folders."""
+        return name in self._mounted and name in self._snapshots.overlays and self.link.hello["rootless"]
 
     def saved(self, name: str) -> Mapping[str, str]:
         """Return the values that set-up steps stored for a node with ``save``, and ``$run``."""
@@ -328,7 +354,12 @@ class LocalDriver:
     def _disk_spec(self, name: str) -> dict[str, Any] | None:
         """Describe the node's dedicated file system; None unless a disk fault targets the node."""
         slow = self.network.disks.get(name)  # whether a fault slows the node's I/O
-        return None if slow is None else {"bytes": DISK_BYTES, "slow": slow}
+        if slow is None:
+            return None
+        # ext4 keeps a part for itself, and the host's disk must be the first to fill. A tmpfs takes memory.
+        size = shutil.disk_usage(self._run).free * 9 // 8
+        limit = MAX_DISK_BYTES if slow else os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // 2
+        return {"bytes": max(MIN_DISK_BYTES, min(size, limit) >> 20 << 20), "slow": slow}
 
     def _version_overrides(self, node: NodeInfo, group: Group) -> dict[str, dict[str, Any]]:
         """Return the overrides for each alternative version of a node's program."""
@@ -457,7 +488,7 @@ class LocalDriver:
         for name in group.members:
             if name in errors:
                 raise NetworkError(f"{name} could not be started: {errors[name]}")
-        wait_ready(self, group, self._while_waiting, self._base)
+        wait_ready(self, group, self._while_waiting, self._base, self._snapshots.copy_up_s(group.members))
 
 
 def _start_agent(

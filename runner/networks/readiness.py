@@ -26,15 +26,18 @@ READ_WITHIN_S = 60.0
 DEVNET_READY = Ready(port=7001, within=Duration(30))
 
 
-def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, folder: Path = Path()) -> None:
+def wait_ready(
+    driver: Driver, group: Group, meanwhile: Meanwhile = nothing, folder: Path = Path(), extra_s: float = 0.0
+) -> None:
     """Wait until every member is ready. Raises NetworkError with the unready nodes and the cause.
 
     ``meanwhile`` is called before each poll. ``folder`` is the base of relative certificate paths.
+    ``extra_s`` extends the group's timeout.
     """
     ready = group.ready or (DEVNET_READY if group.use == "devnet" else None)
     if ready is None:
         return
-    deadline = time.monotonic() + ready.within.seconds()
+    deadline = time.monotonic() + ready.within.seconds() + extra_s
     waiting, log_offsets = list(group.members), dict[str, int]()
     absent_since: dict[str, float] = {}
     while waiting:

@@ -6,14 +6,15 @@ This module runs the steps in order and stores their output. The driver decides 
 from __future__ import annotations
 
 import shutil
+import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor, wait
+from collections.abc import Callable, Collection, Mapping, Sequence
+from concurrent.futures import Future, wait
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from faults.agent.disks.data_folder import copy
+from faults.agent.disks.data_folder import copy, copy_file
 from faults.fields import Targets, has_selector
 from runner.networks import command_variables, node_secrets
 from runner.networks.agents.fleet import Fleet
@@ -51,14 +52,16 @@ class SetupRunner:
         env: Mapping[str, str],
         values: Callable[[], Values],
         choose: Callable[[Targets], Sequence[str]],
+        readable: Callable[[Path], Path] = Path,
     ) -> None:
         """Prepare the steps, whose commands the agent behind ``link`` runs in the folder ``base``.
 
         ``run`` is the run directory. ``values`` returns every node's current command variables, and
-        ``choose`` resolves a step's target fields to node names.
+        ``choose`` resolves a step's target fields to node names. ``readable`` translates a path that the
+        nodes see into one that the runner can use.
         """
         self._network, self._base, self._run_folder, self._link, self._env = network, base, run, link, env
-        self._values, self._choose = values, choose
+        self._values, self._choose, self._readable = values, choose, readable
         self._late_nodes = {name for group in network.groups if group.waits for name in group.members}
         self._variables_by_node: dict[str, dict[str, str]] = {
             name: {} for group in network.groups for name in group.members
@@ -77,27 +80,23 @@ class SetupRunner:
             if step.after is None:
                 self._run_step(step, self._targets(step), meanwhile)
 
-    def snapshot_data(self, report: Report, meanwhile: Meanwhile) -> None:
+    def snapshot_data(self, report: Report, meanwhile: Meanwhile, *, but: Collection[str] = ()) -> None:
         """Copy each node's data directory after set-up, so that a wipe can restore it.
 
         Running set-up again instead could generate different keys. ``kept`` records each copy's path.
         """
         data, snapshots = self._run_folder / "data", self._run_folder / SNAPSHOT_DIRECTORY
-        # Each copy runs in a thread, so that ``meanwhile`` is still called.
-        with_data = [name for name in self._variables_by_node if any((data / name).iterdir())]
-        with ThreadPoolExecutor(1, thread_name_prefix="set-up") as pool:
-            for name in with_data:
-                copying = pool.submit(copy, str(data / name), str(snapshots / name))
-                while not copying.done():
-                    meanwhile()
-                    wait([copying], PAUSE_S)
-                if error := copying.exception():
-                    report(
-                        f"cannot snapshot the data directory of {name}, so a wipe would lose the files "
-                        f"that set-up created: {error}"
-                    )
-                else:
-                    self.kept[name] = str(snapshots / name)
+        for name in self._variables_by_node:
+            if name in but or not any((data / name).iterdir()):
+                continue
+            try:
+                in_thread(partial(copy, str(data / name), str(snapshots / name)), meanwhile)
+                self.kept[name] = str(snapshots / name)
+            except OSError as error:
+                report(
+                    f"cannot snapshot the data directory of {name}, so a wipe would lose the files "
+                    f"that set-up created: {error}"
+                )
 
     def after_start(self, report: Report, meanwhile: Meanwhile) -> None:
         """Run the ``after: start`` steps, skipping nodes whose start is deferred.
@@ -132,7 +131,8 @@ class SetupRunner:
                     command_variables.substitute(path or "", values, all_values)
                     for path in (step.copy_, step.to)
                 )
-                _copy(self._base / source, Path(target))
+                paths = (self._readable(self._base / source), self._readable(Path(target)))
+                in_thread(partial(_copy, *paths), meanwhile)
                 continue
             substitute = partial(command_variables.substitute, values=values, others=all_values)
             argv = [node_secrets.expand(argument, substitute, self._base) for argument in step.run or ()]
@@ -195,6 +195,22 @@ class SetupRunner:
         return reply
 
 
+def in_thread[Result](work: Callable[[], Result], meanwhile: Meanwhile) -> Result:
+    """Do slow work on files, and call ``meanwhile`` often. If that raises, the work is abandoned."""
+    done = Future[Result]()
+
+    def run() -> None:
+        try:
+            done.set_result(work())
+        except Exception as error:  # raised again in the caller's thread
+            done.set_exception(error)
+
+    threading.Thread(target=run, name="set-up", daemon=True).start()
+    while not wait([done], PAUSE_S).done:
+        meanwhile()
+    return done.result()
+
+
 def _last_line(log: Path, offset: int) -> str:
     """Return ``": LINE"`` for the last line written after the byte offset, or an empty string."""
     try:
@@ -236,9 +252,9 @@ def _copy(source: Path, target: Path) -> None:
     """Copy a file or a directory tree, creating the target's folders. Raises NetworkError."""
     try:
         if source.is_dir():
-            shutil.copytree(source, target, dirs_exist_ok=True)
+            shutil.copytree(source, target, copy_function=copy_file, dirs_exist_ok=True)
         else:
             target.parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(source, target)
+            copy_file(str(source), str(target / source.name if target.is_dir() else target))
     except OSError as error:
         raise NetworkError(f"cannot copy {source} to {target}: {error.strerror or error}") from None

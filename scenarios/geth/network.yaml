@@ -17,6 +17,6 @@ nodes:
   count: 4
   files: {config.toml: config.toml, keystore/key: keys/$name.json}
   run: [geth, --datadir, $data, --config, $data/config.toml, --nodekey, keys/$name, --networkid, 7777, --syncmode, full, --ipcdisable,
-    --http, --http.api, "eth,net,web3,clique,admin", --cache, 32,
+    --http, --http.api, "eth,net,web3,clique,admin",
     --mine, --miner.etherbase, $account, --unlock, $account, --password, keys/password, --allow-insecure-unlock]
   ready: {port: 8545}

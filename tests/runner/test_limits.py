@@ -54,7 +54,7 @@ LIMITS = {
     "Response to an observer": size_text(http_parser.MAX_BODY),
     "A node's [peer list]": f"{peer_lists.MAX_LENGTH:,} characters",
     "UDP flows": udp_counters.MAX_FLOWS,
-    "Data folder": f"{local.DISK_BYTES >> 30} GiB",
+    "Data folder": f"{local.MAX_DISK_BYTES >> 40} TiB",
     "Bits": Damage.model_json_schema()["properties"]["flip"]["anyOf"][0]["maximum"],
     "`messages`": ObserveFields.model_json_schema()["properties"]["messages"]["anyOf"][0]["maximum"],
     "Prometheus": size_text(question.LARGE),

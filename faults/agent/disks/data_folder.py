@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import fcntl
 import os
 import stat
 from collections.abc import Collection, Mapping
+
+_FICLONE = 0x40049409
 
 
 def write_files(data: str | None, files: Mapping[str, str]) -> None:
@@ -54,7 +57,7 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
     def copy_if_absent(path: str, destination: str) -> str:
         if not os.path.lexists(destination):
             with contextlib.suppress(FileNotFoundError):  # it was deleted in the meantime
-                shutil.copy2(path, destination, follow_symlinks=False)
+                copy_file(path, destination)
                 _copy_owner(path, destination)
         return destination
 
@@ -81,6 +84,50 @@ def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
         raise OSError(errno.EIO, str(first_message)) from None
 
 
+def copy_file(source: str, target: str) -> None:
+    """Copy a file with its mode and times. Holes stay holes, and a reflink shares blocks. Raises OSError."""
+    import shutil
+
+    if not os.path.isfile(source) or (os.path.exists(target) and os.path.samefile(source, target)):
+        shutil.copy2(source, target)  # which explains the problem
+        return
+    with open(source, "rb", buffering=0) as reader, open(target, "wb", buffering=0) as writer:
+        if not reflink(reader.fileno(), writer.fileno()):
+            _copy_extents(reader.fileno(), writer.fileno())
+    shutil.copystat(source, target)
+
+
+def reflink(source_fd: int, target_fd: int) -> bool:
+    """Let one file share all blocks of another, and return whether the file system can do that."""
+    try:
+        fcntl.ioctl(target_fd, _FICLONE, source_fd)
+    except OSError:
+        return False
+    return True
+
+
+def _copy_extents(source_fd: int, target_fd: int) -> None:
+    size, end = os.fstat(source_fd).st_size, 0
+    while end < size:
+        try:
+            start = os.lseek(source_fd, end, os.SEEK_DATA)
+        except OSError as problem:
+            if problem.errno != errno.ENXIO:  # ENXIO: the rest is a hole
+                raise
+            break
+        end = os.lseek(source_fd, start, os.SEEK_HOLE)
+        os.lseek(target_fd, start, os.SEEK_SET)
+        while start < end and (sent := os.sendfile(target_fd, source_fd, start, end - start)):
+            start += sent
+    os.ftruncate(target_fd, size)
+
+
+def copy_attributes(source: str, target: str) -> None:
+    """Give a folder the mode of another, and its owner where permitted. Raises OSError."""
+    os.chmod(target, stat.S_IMODE(os.stat(source).st_mode))
+    _copy_owner(source, target)
+
+
 def _is_special(path: str) -> bool:
     """Return whether a path is neither a symbolic link, a regular file nor a directory."""
     return not (os.path.islink(path) or os.path.isfile(path) or os.path.isdir(path))
@@ -92,11 +139,9 @@ def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:
     A directory is copied with ``copy``, which leaves out the paths ``skip``. If ``source`` does not exist,
     ``target`` is created as a directory.
     """
-    import shutil
-
     os.makedirs(os.path.dirname(target), exist_ok=True)
     if os.path.isfile(source):
-        shutil.copy2(source, target)
+        copy_file(source, target)
         _copy_owner(source, target)
     elif os.path.isdir(source):
         copy(source, target, skip=skip)

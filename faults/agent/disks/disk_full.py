@@ -40,7 +40,7 @@ class TmpfsShrinker:
                 return
             try:
                 used_bytes = (stats.f_blocks - stats.f_bfree) * stats.f_frsize
-                reconfigure(self._volume.folder, size=str(used_bytes))
+                reconfigure(self._volume.root, size=str(used_bytes))
             except OSError as problem:
                 if problem.errno != errno.EINVAL:  # EINVAL: usage grew meanwhile, so retry
                     done(f"{self._volume.folder} cannot be shrunk: {problem.strerror}")
@@ -54,7 +54,7 @@ class TmpfsShrinker:
     def free(self) -> str | None:
         """Restore the volume's size; return an error message or None."""
         try:
-            reconfigure(self._volume.folder, size=str(self._volume.size))
+            reconfigure(self._volume.root, size=str(self._volume.size))
         except OSError as problem:
             return f"{self._volume.folder} cannot be restored to its original size: {problem.strerror}"
         return None

@@ -4,7 +4,8 @@ A volume is mounted over the folder, in the agent's mount namespace, before the 
 it only needs to be filled, which needs no privileges, or ext4 on a loop device if it is to be throttled or to
 lose power, which needs root. An ext4 volume shows the node only a subdirectory, which hides the canary files.
 The loop device is auto-cleared and its image is unlinked, so nothing outlives the agent.
-The folder's contents are copied in at the start and back out at the end.
+The folder's contents are copied in at the start and back out at the end. For a node that starts from a
+snapshot, the volume holds only the upper layer of an overlay.
 """
 
 from __future__ import annotations
@@ -13,10 +14,11 @@ import errno
 import fcntl
 import os
 import struct
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from faults.agent.disks.data_folder import copy, wipe
+from faults.agent.disks.overlay import detach_overlay, mount_overlay, unmount_when_idle
 from faults.agent.kernel.syscalls import MS_BIND, MS_NODEV, MS_NOSUID, mount, syncfs
 
 _LOOP_CONFIGURE, _LOOP_GET_FREE = 0x4C0A, 0x4C82
@@ -24,25 +26,32 @@ _AUTOCLEAR = 4
 _LOOP_CONFIG = struct.Struct("=II 5Q 4I 64s 64s 32s 2Q 8Q")
 _TRIES = 20
 _MIN_BYTES = 1 << 20
-_EXT4_OPTIONS = "commit=600,noauto_da_alloc,noinit_itable"
-"""Keep ext4 from flushing early what a program has not synced."""
-_DATA = "data"
+_EXT4_OPTIONS = "commit=600,noauto_da_alloc,noinit_itable,discard"
+"""Keep ext4 from flushing early what a program has not synced, and return freed blocks to the host."""
+_LAZY = "nodiscard,lazy_journal_init=1,lazy_itable_init=1"
+_MKFS_OPTIONS = ("-m", "0", "-O", "^resize_inode,sparse_super2", "-E", _LAZY)
+"""A new image reads as zeros, so formatting writes a few megabytes, whatever its size."""
+_DATA, _WORK, _MERGED = "data", "work", "merged"
 SYNCED_CANARY, CANARY_TEXT = "synced", b"seatrial canary\n"
 
 
 class Volume:
     """A mounted data folder. ``on`` is ``ext4`` (on a loop device) if ``slow``, otherwise ``tmpfs``."""
 
-    def __init__(self, name: str, folder: str, size: int, slow: bool) -> None:
+    def __init__(self, name: str, folder: str, size: int, slow: bool, layers: Sequence[str] = ()) -> None:
         """Mount a new file system of ``size`` bytes over ``folder``, and copy the folder's contents into it.
 
         With ``slow``, it is ext4 on a loop device, with a synced canary file for verifying power losses.
-        Otherwise it is a tmpfs.
+        Otherwise it is a tmpfs. With ``layers``, the node sees an overlay of those, and nothing is copied.
         """
         self.folder = folder
         self.size = size
+        self.layers = layers
+        self.root = f"{layers[0]}.volume" if layers else folder
+        """The mount point of the whole file system."""
         self.on = "ext4" if slow else "tmpfs"
-        os.makedirs(folder, exist_ok=True)
+        for path in (folder, self.root):
+            os.makedirs(path, exist_ok=True)
         # The mount will hide the original folder, which stays reachable through this descriptor.
         self._hidden_folder_fd = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
         self.device = _loop_device(name, folder, size) if slow else None
@@ -53,7 +62,8 @@ class Volume:
             self._mount_new_tmpfs()
         self.mounted = os.stat(folder)
         """Identifies the mounted data. During a power loss, ``folder`` briefly shows what lies beneath."""
-        copy(self.hidden_folder_link, folder)
+        if not layers:
+            copy(self.hidden_folder_link, folder)
 
     def _mount_new_ext4(self) -> None:
         """Mount the loop device's empty file system, with a synced canary file for verifying power losses.
@@ -61,32 +71,50 @@ class Volume:
         The node sees only a subdirectory, so the canary in the root is not among its data.
         """
         self.mount_root()
-        os.mkdir(os.path.join(self.folder, _DATA))
-        with open(os.path.join(self.folder, SYNCED_CANARY), "wb", buffering=0) as canary:
+        os.mkdir(os.path.join(self.root, _DATA))
+        with open(os.path.join(self.root, SYNCED_CANARY), "wb", buffering=0) as canary:
             canary.write(CANARY_TEXT)
             os.fsync(canary.fileno())
+        os.chmod(os.path.join(self.root, _DATA), self._original_permissions())
         self.mount_data()
-        os.chmod(self.folder, self._original_permissions())
 
     def _mount_new_tmpfs(self) -> None:
         """Mount an empty tmpfs over the folder."""
         options = f"size={self.size},mode={self._original_permissions():o}"
-        mount("seatrial", self.folder, "tmpfs", MS_NOSUID | MS_NODEV, options)
+        mount("seatrial", self.root, "tmpfs", MS_NOSUID | MS_NODEV, options)
         # A tmpfs cannot be shrunk to size 0, so keep one block in use.
-        self._placeholder_fd = os.open(self.folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
+        self._placeholder_fd = os.open(self.root, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
         os.write(self._placeholder_fd, b"1")
+        if self.layers:
+            self.mount_data()
 
     def _original_permissions(self) -> int:
         """Return the permission bits of the folder that the mount hides."""
         return os.stat(self._hidden_folder_fd).st_mode & 0o7777
 
     def mount_root(self) -> None:
-        """Mount the whole ext4 file system over the folder. Raises OSError."""
-        mount(f"/proc/self/fd/{self.device}", self.folder, "ext4", MS_NOSUID | MS_NODEV, _EXT4_OPTIONS)
+        """Mount the whole ext4 file system. Raises OSError."""
+        mount(f"/proc/self/fd/{self.device}", self.root, "ext4", MS_NOSUID | MS_NODEV, _EXT4_OPTIONS)
 
     def mount_data(self) -> None:
-        """Mount the node's subdirectory over the file system's root. Raises OSError."""
-        mount(os.path.join(self.folder, _DATA), self.folder, "none", MS_BIND)
+        """Mount the node's subdirectory, or its overlay, over the data folder. Raises OSError."""
+        data, work, merged = (os.path.join(self.root, name) for name in (_DATA, _WORK, _MERGED))
+        if self.layers and not os.path.ismount(merged):
+            mount_overlay(merged, self.layers, upper=data, work=work)
+        # Unmounting an overlay syncs the volume. Unmounting this bind mount does not.
+        mount(merged if self.layers else data, self.folder, "none", MS_BIND)
+
+    def unmount_overlay(self) -> None:
+        """Unmount the overlay, if there is one. Raises OSError."""
+        if self.layers:
+            unmount_when_idle(os.path.join(self.root, _MERGED))
+
+    def discard_changes(self) -> None:
+        """Empty the upper layer of the overlay. Raises OSError."""
+        unmount_when_idle(self.folder)
+        self.unmount_overlay()
+        wipe(os.path.join(self.root, _DATA))
+        self.mount_data()
 
     @property
     def hidden_folder_link(self) -> str:
@@ -102,7 +130,7 @@ class Volume:
             raise OSError(errno.ENODEV, "the volume is not mounted")
         # "/." names the hidden folder itself instead of the link to it.
         wipe(f"{self.hidden_folder_link}/.")
-        copy(self.folder, self.hidden_folder_link)
+        copy(os.path.join(self.root, _DATA) if self.layers else self.folder, self.hidden_folder_link)
 
 
 class Volumes:
@@ -110,6 +138,9 @@ class Volumes:
 
     def __init__(self) -> None:
         self._by_name: dict[str, Volume] = {}
+        self._layers: dict[str, tuple[str, str]] = {}
+        """Node → the changes that set-up made to its snapshot, and that snapshot."""
+        self._in_set_up: set[str] = set()
 
     def __getitem__(self, name: str) -> Volume:
         return self._by_name[name]
@@ -121,10 +152,40 @@ class Volumes:
     def __contains__(self, name: object) -> bool:
         return name in self._by_name
 
+    def share(self, name: str, data: str, snapshot: str, changes: str) -> None:
+        """Show a snapshot in a node's data folder, for set-up to write to ``changes``. Raises OSError."""
+        mount_overlay(data, [snapshot], upper=changes, work=f"{changes}.work")
+        self._layers[name] = changes, snapshot
+        self._in_set_up.add(name)
+
     def mount(self, name: str, data: str | None, disk: Mapping[str, Any] | None) -> None:
-        """Mount the volume that a node's ``disk`` specifies, if not yet mounted. Raises OSError."""
-        if disk is not None and data is not None and name not in self._by_name:
-            self._by_name[name] = Volume(name, data, int(disk["bytes"]), bool(disk.get("slow")))
+        """Mount a node's ``disk`` and its overlay, if not yet mounted. Raises OSError.
+
+        The changes of set-up become a lower layer, so that they survive a wipe and a power loss.
+        """
+        if data is None:
+            return
+        if name in self._in_set_up:
+            unmount_when_idle(data)
+            self._in_set_up.remove(name)
+            if disk is None:
+                self._mount_in_place(name, data)
+        if disk is not None and name not in self._by_name:
+            layers = self._layers.get(name, ())
+            self._by_name[name] = Volume(name, data, int(disk["bytes"]), bool(disk.get("slow")), layers)
+
+    def discard_changes(self, name: str, data: str) -> None:
+        """Return a stopped node's overlay to its state after set-up. Raises OSError."""
+        if name in self._by_name:
+            self._by_name[name].discard_changes()
+        else:
+            detach_overlay(data)
+            wipe(data)
+            self._mount_in_place(name, data)
+
+    def _mount_in_place(self, name: str, data: str) -> None:
+        """The folder is its own upper layer, so it keeps the node's changes however the agent ends."""
+        mount_overlay(data, self._layers[name], upper=data, work=f"{self._layers[name][0]}.work")
 
     def sync(self, name: str) -> None:
         """Make the agent's own changes to a node's volume, if any, survive a power loss. Raises OSError."""
@@ -191,7 +252,7 @@ def _format(image_fd: int) -> None:
     if not (mkfs := mkfs_path()):
         raise OSError(errno.ENOENT, "this disk fault needs mkfs.ext4 (package e2fsprogs)")
     # -FF: an earlier volume appears in the mount table under the same name, /proc/self/fd/N.
-    argv = [mkfs, "-q", "-FF", "-m", "0", "-E", "nodiscard", f"/proc/self/fd/{image_fd}"]
+    argv = [mkfs, "-q", "-FF", *_MKFS_OPTIONS, f"/proc/self/fd/{image_fd}"]
     result = subprocess.run(argv, pass_fds=[image_fd], env={}, capture_output=True, text=True, check=False)
     if result.returncode:
         raise OSError(errno.EIO, f"mkfs.ext4: {result.stderr.strip()}")

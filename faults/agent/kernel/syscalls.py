@@ -55,9 +55,9 @@ def mount(source: str, target: str, kind: str, flags: int, data: str = "") -> No
     _check(_libc.mount(*arguments), f"mount {target}")
 
 
-def unmount(target: str) -> None:
-    """Call umount(2)."""
-    _check(_libc.umount(os.fsencode(target)), f"umount {target}")
+def unmount(target: str, flags: int = 0) -> None:
+    """Call umount2(2)."""
+    _check(_libc.umount2(os.fsencode(target), flags), f"umount {target}")
 
 
 def syncfs(folder: str) -> None:

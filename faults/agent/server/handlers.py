@@ -21,6 +21,7 @@ from faults.agent.conditions.registry import make_reconcilers
 from faults.agent.discovery.location import NodeLocation, host_addresses
 from faults.agent.discovery.lookup import read_description
 from faults.agent.discovery.remote_nodes import read_peers
+from faults.agent.disks.overlay import protect
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel.members import ExcludedProcesses
 from faults.agent.kernel.spawn import Stdio
@@ -262,6 +263,33 @@ class Server:
             self._nodes.all[spec.name] = Node(spec, location)
         self._send_nodes_to_monitor()
         return {"addresses": {created.name: self._nodes[created.name].location.address for created in specs}}
+
+    def _do_protect(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Make a ``folder`` read-only for the local nodes and their commands."""
+        self._require_lab()
+        protect(str(request["folder"]))
+        return {}
+
+    def _do_share(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Show a ``snapshot`` in a local ``node``'s data folder. Until ``mount``, ``upper`` gets writes."""
+        self._require_lab()
+        spec, volumes = self._nodes[request["node"]].spec, self._nodes.volumes
+        if not spec.data:
+            raise Refused(f"{spec.name} has no data folder")
+        volumes.share(spec.name, spec.data, str(request["snapshot"]), str(request["upper"]))
+        self._nodes.disks.resets[spec.name] = partial(volumes.discard_changes, spec.name, spec.data)
+        return {}
+
+    def _do_mount(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Mount a local ``node``'s volume and overlay ahead of its start, because that can take long."""
+        self._require_lab()
+        spec = self._nodes[request["node"]].spec
+        self._nodes.volumes.mount(spec.name, spec.data, spec.disk)
+        return {}
+
+    def _require_lab(self) -> None:
+        if self._lab is None:
+            raise Refused("a host agent mounts nothing")
 
     def _do_attach(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Discover existing nodes, start tracking them, and return their locations.

@@ -36,6 +36,8 @@ class DiskWiper:
         """Store the callbacks: ``emit`` sends an event, and ``members`` lists the live processes by node."""
         self._emit = emit
         self._members = members
+        self.resets: dict[str, Callable[[], None]] = {}
+        """For each node on an overlay, the function that discards its changes to the snapshot."""
 
     def record_initial_files(self, node: Node) -> None:
         """Record the files that exist before a node's first start, which it did not write itself."""
@@ -81,8 +83,12 @@ class DiskWiper:
         try:
             # Count the files that the node wrote, as opposed to those that Seatrial provided.
             file_count = sum(1 for file in _list_files(data_folder) if file not in node.provided_files)
-            wipe(data_folder)
-            remaining = os.listdir(data_folder)
+            remaining = []
+            if node.name in self.resets:
+                self.resets[node.name]()
+            else:
+                wipe(data_folder)
+                remaining = os.listdir(data_folder)
             # If a copy of the set-up files exists (``kept``), mark it to be restored at the next start.
             node.needs_setup_files = node.spec.kept is not None
             write_files(data_folder, node.spec.files)

@@ -15,24 +15,16 @@ import time
 from typing import Any
 
 from faults.agent.disks.disk_full import BALLAST, undo_ballast
+from faults.agent.disks.overlay import is_real_root, unmount_when_idle
 from faults.agent.disks.volumes import CANARY_TEXT, SYNCED_CANARY, Volume, mkfs_path
-from faults.agent.kernel.syscalls import unmount
 
 _EXT4_IOC_SHUTDOWN, _NO_LOG_FLUSH = 0x8004587D, 2
 _LOOP_MAJOR = 7
-_BUSY_S = 3.0
-"""How long to wait for another process, such as an observer command, to leave the volume."""
 
 
 def unsupported_reason() -> str:
     """Return why this process cannot mount loop devices, or an empty string."""
-    try:
-        with open("/proc/self/uid_map") as file:
-            # The initial user namespace maps all user IDs to themselves.
-            initial_namespace = file.read().split() == ["0", "0", "4294967295"]
-    except OSError:
-        initial_namespace = True  # the kernel has no user namespaces
-    if os.geteuid() != 0 or not initial_namespace:
+    if not is_real_root():
         return "not running as root"
     if not os.access("/dev/loop-control", os.W_OK):
         return "/dev/loop-control is not writable"
@@ -46,13 +38,12 @@ def cut_power(volume: Volume) -> dict[str, Any]:
     effect. One was synced earlier and must survive. The other is written now without a sync and must be lost.
     If the disk is too full for that, an empty file is created instead, because it needs no data block.
 
-    ``volume.folder`` has two mounts, one on top of the other: the volume's root with the canaries, and over
-    it the node's data. That is why it is unmounted twice.
+    The volume has two mounts: its root with the canaries, and the node's data, which may hide that root.
     """
-    unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
-    require_own_device(os.stat(volume.folder), volume.device)
+    unsynced = os.path.join(volume.root, f"unsynced-{time.monotonic_ns()}")
+    require_own_device(os.stat(volume.root), volume.device)
     # Unmount the data to reach the volume's root. If the data is still in use, this raises before any damage.
-    _unmount(volume.folder)
+    unmount_when_idle(volume.folder)
     try:
         is_full = not _write_canary(unsynced, CANARY_TEXT)
         # The failed write may have committed the first file to disk, so the empty canary needs a new name.
@@ -61,9 +52,10 @@ def cut_power(volume: Volume) -> dict[str, Any]:
     except OSError:
         volume.mount_data()  # otherwise the node would restart in the volume's root, without its data
         raise
-    _unmount(volume.folder)
+    volume.unmount_overlay()
+    unmount_when_idle(volume.root)
     volume.mount_root()
-    synced_survived = _survived(os.path.join(volume.folder, SYNCED_CANARY))
+    synced_survived = _survived(os.path.join(volume.root, SYNCED_CANARY))
     unsynced_survived = _survived(unsynced)
     is_empty_canary_lost = has_empty_canary and not os.path.exists(f"{unsynced}-empty")
     volume.mount_data()
@@ -90,7 +82,7 @@ def _write_canary(path: str, content: bytes) -> bool:
 
 def _shut_down(volume: Volume) -> None:
     """Stop the volume's file system without flushing its journal. Raises OSError."""
-    root = os.open(volume.folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    root = os.open(volume.root, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         # The ioctl stops whichever file system the descriptor is on.
         require_own_device(os.fstat(root), volume.device)
@@ -123,18 +115,6 @@ def require_own_device(file: os.stat_result, device: int | None) -> None:
         ):
             return
     raise OSError(errno.EXDEV, "the data folder is not on a loop device that this run created")
-
-
-def _unmount(folder: str) -> None:
-    """Unmount a folder, retrying for a few seconds while it is busy."""
-    deadline = time.monotonic() + _BUSY_S
-    while True:
-        try:
-            return unmount(folder)
-        except OSError as problem:
-            if problem.errno != errno.EBUSY or time.monotonic() > deadline:
-                raise
-        time.sleep(0.01)
 
 
 def _survived(canary: str) -> bool:

@@ -16,6 +16,7 @@ from faults.name_lists import abbreviate
 from runner.advised_commands import command
 from runner.campaigns.model import GateTrial, Reset
 from runner.campaigns.trials import network_reset, trial_records
+from runner.campaigns.trials.disk_space import remove_data
 from runner.campaigns.trials.history import Entry, History, read_entry, read_history
 from runner.campaigns.trials.sources import WAIVERS_CHANGED, Sources, first_sources
 from runner.campaigns.trials.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
@@ -64,6 +65,7 @@ class TrialPool:
     _freshly_reset: set[str] = field(default_factory=set)
     """Networks that no trial has used since they were reset."""
     _locked_until: dict[str, float] = field(default_factory=dict)
+    _emptied: set[str] = field(default_factory=set)
 
     @property
     def is_busy(self) -> bool:
@@ -78,6 +80,7 @@ class TrialPool:
         self._started = [entry.attempt for entry in self.history.entries.values()]
         self._used_networks = {attempt.network for attempt in self._started}
         trial_records.create(self.folder, self._started)
+        self._remove_spent_data()
         for attempt in self._started:
             if self.processes.auto and attempt.ending and attempt.ending.starved_among:
                 self.processes.auto.back_off(attempt.ending.starved_among)
@@ -261,7 +264,24 @@ class TrialPool:
             attempt = replace(attempt, ending=ending)
             trial_records.write(self.folder / trial_records.FOLDER, attempt)
             self.history.entries[attempt.sequence] = entry = read_entry(self.folder, attempt, self.never)
+            self._remove_spent_data()
             self.on_result(entry)
+
+    def _remove_spent_data(self) -> None:
+        """In a gate, delete the data of the held trials, and of the undecided ones that they replace."""
+        if not (self.folder and (self.folder / trial_records.CAMPAIGN_FILES[0]).exists()):
+            return
+        entries = [one for one in self.history.entries.values() if one.attempt.trial not in self.running]
+        held = {
+            one.attempt.trial.series: one.attempt.sequence for one in entries if one.result.outcome == "held"
+        }
+        for entry in entries:
+            is_replaced = entry.attempt.sequence <= held.get(entry.attempt.trial.series, 0)
+            run = self.folder / TRIALS / entry.attempt.run
+            has_failed = entry.result.outcome == "violated" or entry.result.damage
+            if is_replaced and not has_failed and entry.attempt.run not in self._emptied:
+                remove_data(run)
+                self._emptied.add(entry.attempt.run)
 
     def _mark_network_locked(self, trial: GateTrial, network: str | None) -> None:
         """Mark an existing network as unavailable until the lease of its killed trial has expired."""

@@ -27,7 +27,7 @@ from runner.scenario.timeline.steps import TIMELINE_ONLY
 TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}
 """The tolerance of every expectation: neither violated nor unknown."""
 PROVED = "every fault took effect and is gone"
-_PATH_KEYS = frozenset({"run", "files", "setup", "bugs_path", "log", "data", "command"})
+_PATH_KEYS = frozenset({"run", "files", "setup", "bugs_path", "log", "data", "command", "snapshot"})
 """Network keys whose values may contain relative paths."""
 
 

@@ -10,7 +10,7 @@ from runner.records.gate_gaps import Gap
 from runner.scenario.checks.standard_checks import standard_checks
 from runner.scenario.checks.waivers import is_lasting, waivers_of
 from runner.scenario.model import Scenario
-from runner.scenario.standard.conditions import declared_facts, queries_by_group
+from runner.scenario.standard.conditions import declared_facts, is_offline_copy, queries_by_group
 
 _ON_WORK = {"progress", "fresh_final", "nothing_lost", "no_stale_read", "linearizable", "included"}
 """The predicates that need the network to advance, or to return a write."""
@@ -33,6 +33,9 @@ def blind_gap(scenario: Scenario) -> Gap | None:
         fact for queries in queries_by_group(scenario.network).values() for fact in declared_facts(queries)
     }
     if facts & {"height", "finalized"}:
+        is_reported = not any(one.endswith(".height") for one in scenario.derived.unreported)
+        if is_offline_copy(scenario.network) and is_reported and not scenario.workload:
+            return None  # its work is to keep the chain, and to answer about it
         on_chain = "the chain does not grow, or its height is not reported"
     else:
         others = f" (only {abbreviate(sorted(facts), 6)})" if facts else ""

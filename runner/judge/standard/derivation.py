@@ -9,7 +9,7 @@ These observations in the steady state change the checks:
   checked, unless a preset has a ``protocol`` and the peer graph is observable.
 - The chain does not grow for 60 s, or for ``recovery`` if that is set. The chain is *idle*, so ``progress``
   is not checked, and no node may stay even one block behind. A chain must grow if a workload has ``find`` or
-  ``register``.
+  ``register``. A single node that starts from a ``snapshot`` is idle after 20 s, and a gate accepts that.
 - A growing chain pauses for over 3 s, and four times as long as before. ``progress`` allows pauses that are
   1.5 times as long.
 - A node rejects every request of a workload. The node counts as read-only, and the verdict names it.
@@ -36,7 +36,7 @@ from runner.scenario.checks.windows import BEFORE_WITHIN_S, HOLD_S
 from runner.scenario.model import Group, Scenario
 from runner.scenario.observers.observe import points_in, protocols_of, queries_of
 from runner.scenario.standard.chain import plain_facts
-from runner.scenario.standard.conditions import declared_facts
+from runner.scenario.standard.conditions import declared_facts, is_offline_copy
 from runner.scenario.standard.deadline import PAUSES_PER_DEADLINE, deadline_of
 
 PATIENCE_S = 10.0
@@ -152,6 +152,7 @@ class Derivation:
         queries = () if group.helper or group.waits else queries_of(self._network, group)
         optional = {fact for query in queries if query.protocol for fact in query.protocol.optional}
         must_grow = any(query.protocol and query.protocol.blocks == "always" for query in queries)
+        must_grow &= not is_offline_copy(self._network)
         declared = declared_facts(queries)
         for fact in sorted(points_in(queries) | declared & {*_CHAIN_FACTS, *self._plain}):
             patience_s = BEFORE_WITHIN_S if fact in _CHAIN_FACTS else PATIENCE_S

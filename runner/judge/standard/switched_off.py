@@ -15,7 +15,7 @@ from runner.scenario.checks.standard_checks import STEADY, standard_checks
 from runner.scenario.checks.waivers import conditions, is_named
 from runner.scenario.model import Group, Scenario
 from runner.scenario.observers.observe import queries_of
-from runner.scenario.standard.conditions import declared_blocks
+from runner.scenario.standard.conditions import declared_blocks, is_offline_copy
 from runner.state.index import JournalIndex
 from runner.workload.history import tally
 
@@ -57,7 +57,9 @@ def _unmet(check: Predicate, fact: str, scenario: Scenario, index: JournalIndex)
     if check.name == "agree" and fact in derived.unshared:
         return f"'{fact}' differed between the nodes"
     if check.name == "progress" and derived.idle:
-        may_rest = not scenario.workload and "on_demand" in declared_blocks(network)
+        may_rest = not scenario.workload and (
+            "on_demand" in declared_blocks(network) or is_offline_copy(network)
+        )
         return "" if may_rest else "the chain did not grow"
     if check.name == "serves" and (load := index.loads.get(vars(check)["load"])):
         owing = (node for group in network.groups for node in _owing(check, group) if node in load.streams)

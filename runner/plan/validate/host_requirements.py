@@ -131,6 +131,12 @@ def faulted_disks(plan: Plan) -> dict[str, bool]:
     return disks
 
 
+def filled_disks(plan: Plan) -> frozenset[str]:
+    """Return the nodes whose disk a step may fill."""
+    steps = [step.name for step in plan.scenario.timeline if "disk_full" in _fault_requirements(step.fault)]
+    return frozenset(name for step in steps for name in _possible_targets(plan, step))
+
+
 def intercepted_nodes(plan: Plan) -> frozenset[str]:
     """Return the nodes that must start with system call interception."""
     steps = [step.name for step in plan.scenario.timeline if "intercept" in _fault_requirements(step.fault)]

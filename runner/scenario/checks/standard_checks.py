@@ -18,12 +18,15 @@ from runner.scenario.standard.conditions import (
     Condition,
     declared_blocks,
     has_peers,
+    is_offline_copy,
     on_fact,
 )
 from runner.scenario.standard.deadline import Deadline, deadline_of
 
 STEADY, RECOVERY = "steady state", "full recovery"
 RECOVERY_HOLD_S = 5.0
+OFFLINE_IDLE_S = 20.0
+"""How long a single node on existing data is watched for a new block."""
 MISSING = 0.5
 """The ``missing`` of the checks that allow gaps."""
 
@@ -110,7 +113,11 @@ def _check_of(condition: Condition) -> str:
 def idle_after_s(scenario: Scenario) -> float | None:
     """Return for how long the chain must stand still to count as idle; None if it has to grow."""
     blocks = declared_blocks(scenario.network)
-    if "always" in blocks or any(load.find or load.register for load in scenario.workload):
+    if any(load.find or load.register for load in scenario.workload):
+        return None
+    if is_offline_copy(scenario.network) and blocks != {"on_demand"}:
+        return OFFLINE_IDLE_S
+    if "always" in blocks:
         return None
     declared = scenario.recovery or scenario.network.recovery
     return (

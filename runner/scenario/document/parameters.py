@@ -25,7 +25,7 @@ _REFERENCE = re.compile(
 )
 _TOKEN = re.compile(f"{arithmetic.EXPRESSION}|{_REFERENCE.pattern}")
 _COMMANDS = frozenset(
-    {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
+    {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each", "snapshot"}
     | {"find", "addresses", "data", "log", "send", "read", "cas", "genesis", "deploy", "calls"}
 )
 _VARIABLE_DECLARATIONS = (
@@ -415,7 +415,7 @@ def _names_from_groups(groups: list[Any]) -> set[str]:
 _VERBATIM_KEYS = frozenset(
     {"run", "env", "files", "copy", "to", "each", "http", "log", "version"}
     | {"find", "data", "project", "context", "namespace", "agent", "up", "down", "logs"}
-    | {"chart_version", "set", "accept"}
+    | {"chart_version", "set", "accept", "snapshot"}
 )
 _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 """The string-valued keys of a workload. Its ``find`` is excluded because it has numeric fields."""

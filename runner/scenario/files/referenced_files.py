@@ -26,7 +26,7 @@ _MEMBER_BYTES = 1 << 20
 _COMMANDS = frozenset({"run", "command", "program", "arguments"})
 _PATHS = frozenset({"files", "copy", "bugs_path", "descriptors"})
 
-Kind = Literal["data", "program", "folder", "member"]
+Kind = Literal["data", "program", "folder", "member", "snapshot"]
 """``folder``: an argument of a node command; ``member``: a file that is known only through such a folder."""
 
 

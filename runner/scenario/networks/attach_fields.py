@@ -24,6 +24,7 @@ STARTED_KEYS = {
     "bugs": "it applies only to nodes that Seatrial starts",
     "bugs_path": "it applies only to nodes that Seatrial starts",
     "files": "Seatrial writes files only for nodes that it starts",
+    "snapshot": "it needs 'driver: local'; restore the data with the tool that starts these nodes",
     "lists": "it applies only to commands of nodes that Seatrial starts",
     "restarts": "their own supervisor sets the restart policy",
     "versions": "Seatrial can upgrade only nodes that it starts",

@@ -33,6 +33,7 @@ UNSUPPORTED_KEYS = {
     "run": "the container runtime restarts them with their own command and environment",
     "env": "the container runtime restarts them with their own command and environment",
     "files": "Seatrial writes files only for nodes that it starts",
+    "snapshot": "it needs 'driver: local'; restore the data with the tool that starts these nodes",
     "restarts": "their own supervisor sets the restart policy",
     "versions": "Seatrial can upgrade only nodes that it starts",
     "waits": "they are already running, so their start cannot be delayed",

@@ -30,7 +30,18 @@ from runner.scenario.networks.versions import check_versions, initial_version
 from runner.scenario.observers.observe import ObserveField, read_observe
 from runner.scenario.problems import Loc, misspelt, unknown_name
 
-_VERBATIM_KEYS = ("run", "env", "files", "lists", "version", "bugs_path", "addresses", "data", "log")
+_VERBATIM_KEYS = (
+    "run",
+    "env",
+    "files",
+    "lists",
+    "version",
+    "bugs_path",
+    "addresses",
+    "data",
+    "log",
+    "snapshot",
+)
 
 
 class GroupFields(Values):
@@ -65,6 +76,15 @@ class GroupFields(Values):
     files: dict[str, Argument] | None = None
     """Files to write into the node's data folder before it starts. Each key is a path inside that folder, and
     its value is the path of a template, in which the node's variables are expanded.
+    """
+    snapshot: Annotated[Argument, Field(min_length=1)] | None = None
+    """Folder of existing data with which each node's data folder begins, such as ``backups/$name``. It is
+    never changed. ``setup`` and ``files`` apply on top of it, and a wipe returns the node to that state.
+
+    A node gets reflinks if the folder and the run share a file system that has them, else an overlay, else a
+    sparse copy. The copy is also needed if the folder contains a mount or, without root, another user's
+    files. A symbolic link that leads out of the folder is replaced by a copy of its target. Trials identify
+    the folder by its files' names, sizes and modification times.
     """
     lists: dict[NameField, NodeList] = Field(default_factory=dict)
     """Named lists, such as peer addresses, that commands use as ``$NAME``."""
@@ -423,6 +443,7 @@ def _build_group(
         bugs_path=str(folder) if folder is not None else None,
         env=fields.env or {},
         files=fields.files or {},
+        snapshot=fields.snapshot,
         lists=fields.lists,
         ports=fields.ports or {},
         ready=fields.ready,

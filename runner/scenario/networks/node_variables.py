@@ -7,6 +7,7 @@ import random
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 
 from faults.fault import ChoiceError, Pool, Undecided
@@ -21,6 +22,7 @@ from runner.networks.command_variables import (
     node_variables,
     substitute,
 )
+from runner.networks.snapshots import snapshots_of
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Group, Network
 from runner.scenario.networks.groups import ParsedGroup
@@ -105,6 +107,22 @@ def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Co
                 if missing := next(missing_paths, None):
                     text = f"there is no template {format_value(missing)}: give the path of a file"
                     context.report.add((*parsed.loc, "files", name), f"{text}, not its content")
+
+
+def check_snapshots(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
+    """Report the first ``snapshot`` of each group that is no folder."""
+    if context.report.found:
+        return
+    for parsed, group in zip(groups, network.groups, strict=True):
+        only_this = tuple(one if one is group else replace(one, snapshot=None) for one in network.groups)
+        try:
+            folders = snapshots_of(replace(network, groups=only_this), context.folder).values()
+        except UnknownVariable as error:
+            context.report.add((*parsed.loc, "snapshot"), str(error))
+            continue
+        if missing := next((folder for folder in folders if not os.path.isdir(folder)), None):
+            text = f"there is no folder {missing}: name a stopped node's data folder, and unpack an archive"
+            context.report.add((*parsed.loc, "snapshot"), text)
 
 
 def _texts_with_variables(group: Group) -> Iterator[tuple[Loc, str]]:

@@ -61,6 +61,8 @@ def declared_blocks(network: Network) -> set[str]:
 
 def stood_still(network: Network, check: str) -> NotChecked:
     """Explain why a check does not apply to an idle chain."""
+    if is_offline_copy(network):
+        return NotChecked(check, "the node has no peers, and its snapshot's chain does not grow")
     if declared_blocks(network):
         return NotChecked(check, "the chain grows only with writes, and no workload sends any")
     reason = "the chain did not grow before the faults; add a workload, or waive 'progress' if it is idle"
@@ -70,3 +72,8 @@ def stood_still(network: Network, check: str) -> NotChecked:
 def has_peers(network: Network) -> bool:
     """Return whether the network may have several nodes, apart from helpers."""
     return not network.surveyed or sum(len(one.members) for one in network.groups if not one.helper) > 1
+
+
+def is_offline_copy(network: Network) -> bool:
+    """Return whether the network is a single node on existing data, whose chain need not grow."""
+    return not has_peers(network) and any(group.snapshot for group in network.groups if not group.helper)

@@ -126,8 +126,9 @@ class LimitsReconciler:
         for name in {**previous, **self._desired}:
             node, limits = self._nodes[name], self._desired.get(name, {})
             if name not in self._node_limits:
+                volume = self._nodes.volumes.get(name)
                 self._node_limits[name] = NodeLimits(
-                    name, Owner.name, self._hierarchies, self._undo, node.spec.data
+                    name, Owner.name, self._hierarchies, self._undo, volume.root if volume else node.spec.data
                 )
             problems += self._node_limits[name].hold(limits, partial(self._pids, node))
             if previous.get(name, {}).get("disk_full") and not limits.get("disk_full"):
