@@ -160,7 +160,8 @@ def gate(
             on_refusal=partial(_announce_refusal, session, definition, folder.path),
             shows_steps=not (session.quiet or in_cluster),
             trials=lambda: session.processes(
-                parallel, _pod_pool(pods, session, folder.path) if pods else None
+                parallel + any(series.is_long for series in definition.series),
+                _pod_pool(pods, session, folder.path) if pods else None,
             ),
             prepare=lambda: resume.prepare_gate(
                 definition, folder.path, chosen_baseline, commands.start_again()

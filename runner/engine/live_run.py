@@ -50,6 +50,7 @@ from runner.engine.stop_signals import Stop
 from runner.engine.stop_wait import awaiting_stops
 from runner.engine.triggers import Triggers
 from runner.engine.wait_notices import WaitNotices
+from runner.engine.watch_period import WatchPeriod
 from runner.engine.workloads import WorkloadController
 from runner.evidence.findings.share import names
 from runner.judge.live.live_judge import LiveJudge
@@ -134,6 +135,8 @@ class LiveRun:
         needs_all_checks: bool = False,
         watches_deadline: bool = False,
         gate_needs: GateNeeds | None = None,
+        watch_s: float | None = None,
+        watch_flags: int | None = None,
     ) -> None:
         """Create the components; ``bring_up`` starts the network.
 
@@ -195,6 +198,7 @@ class LiveRun:
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
         self._calls = CallRounds(self)
         self._periods = Periods(self.clock, self.watch, self.write, self._calls)
+        self._watch_period = WatchPeriod(self.clock, self.watch, self.write, watch_s, watch_flags)
         self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis, self._periods.postpones)
         self._steady_state = SteadyStateWait(self, phase * self.observation.sampling_interval_s, TICK_S)
         self._phase, self._gate_check = phase, GateCheck(gate_needs, needs_all_checks=needs_all_checks)
@@ -571,7 +575,8 @@ class LiveRun:
             self.triggers.has_read_back()
         self._keep_faults_on_time()
         self._periods.advance(self.scheduler.plan)
-        closes_s = None if self._periods.are_pending else self._last_window_closes_s()
+        is_watching = self._watch_period.goes_on(self.scheduler.plan)
+        closes_s = None if is_watching or self._periods.are_pending else self._last_window_closes_s()
         now = self.clock.now()
         restart_delay_s = self.watch.longest_stop_s(now) + self.agent_events.restart_delay_s(now)
         # Slow the heartbeats and the event loop down while no fault is near, unless something needs them.
@@ -588,7 +593,7 @@ class LiveRun:
         """End the run if it has reached its planned end, or if its verdict allows an early end.
 
         The planned end is ``closes_s``, the timeline time at which the last expectation window closes. It is
-        None while unknown, and until the last ``measure`` has ended. Six things can postpone that end:
+        None while unknown, and until ``measure`` and ``watch`` have ended. Six things can postpone that end:
 
         - Nodes were slow to stop or were restarted late, by ``restart_delay_s``.
         - A host stalled, and an expectation is failing.
@@ -620,7 +625,7 @@ class LiveRun:
                 self.clock.now(),
                 self.clock.timeline(),
                 self.record,
-                awaits_period=self._periods.are_pending,
+                awaits_period=self._periods.are_pending or self._scenario.watch is not None,
             )
             if reason:
                 self.end(reason, "")

@@ -156,6 +156,8 @@ def run_scenario(
             needs_all_checks=options.needs_all_checks,
             watches_deadline=options.watches_deadline,
             gate_needs=options.gate_needs,
+            watch_s=options.watch_s,
+            watch_flags=options.watch_flags,
         ) as live,
     ):
         refusal = _execute(live, directory, inputs, options)

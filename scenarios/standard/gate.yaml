@@ -8,7 +8,7 @@ scenarios:  # those that refuse most often come first
   - {file: compare-swapped.yaml, optional: true, times: 0}  # only confirms a difference
   - {file: pause-leader.yaml, optional: true}
   - {file: pause-any-node.yaml, optional: true, instead: true}
-  - {file: relapse.yaml, optional: true}
+  - {file: long.yaml, optional: true, formerly: relapse}
   - {file: partition-halves.yaml, optional: true, trial: partitions}
   - {file: partition-thirds.yaml, optional: true, trial: partitions}
   - {file: crash-all.yaml, optional: true, trial: outages}

@@ -262,6 +262,8 @@ def simulated_run(
     needs_all_checks: bool = False,
     watches_deadline: bool = False,
     gate_needs: Any = None,
+    watch_s: float | None = None,
+    watch_flags: int | None = None,
     **written: Any,
 ):
     """A run of a scenario with these keys, brought up. ``seatrial=2`` adds the standard checks."""
@@ -294,6 +296,8 @@ def simulated_run(
         needs_all_checks=needs_all_checks,
         watches_deadline=watches_deadline,
         gate_needs=gate_needs,
+        watch_s=watch_s,
+        watch_flags=watch_flags,
     ) as live:
         live.bring_up()
         yield SimulatedRun(live, hosts, clock, journal)

@@ -22,6 +22,7 @@ from runner.scenario.standard.conditions import (
     on_fact,
 )
 from runner.scenario.standard.deadline import Deadline, deadline_of
+from runner.scenario.standard.watch import WATCH, pace_conditions
 
 STEADY, RECOVERY = "steady state", "full recovery"
 RECOVERY_HOLD_S = 5.0
@@ -81,6 +82,9 @@ def standard_checks(scenario: Scenario) -> StandardChecks:
             RECOVERY, healthy, phase="after", of="faults", within=within, hold=Duration(RECOVERY_HOLD_S)
         ),
     ]
+    if scenario.watch:
+        lasts = [*healthy, *pace_conditions(scenario)]
+        expectations += expectation(WATCH, lasts, phase="always", tolerate=Duration(deadline.outage_s))
     if_observed = {}
     for row in (row for row in STANDARD.values() if row.when == "always"):
         parts = [one for one in left if one.predicate.name == row.name]

@@ -58,7 +58,7 @@ def test_plan_shows_what_the_standard_gate_runs_and_leaves_out(call, folder):
     (folder / "net.yaml").write_text(NETWORK + "skip: {clock-skew: no clock}\n")
     data = preview(call, "net.yaml")
     names = {name for one in data["scenarios"] for name in one["name"].split("+")}
-    assert {"crash-f", "relapse"} <= names
+    assert {"crash-f", "long"} <= names
     assert "no clock" in data["left_out"]["clock-skew"]
     assert names.isdisjoint(data["left_out"])
     assert not data["gaps"]

@@ -52,7 +52,7 @@ def on_candidate(series: Series, content: Mapping[str, Any], traits: Traits) -> 
     else:
         steps = _upgrade_first(written, is_mixed=is_mixed) if traits.versioned or has_upgrade else written
     if not (is_mixed or design):
-        steps = [*steps, *_repeats_at_candidate(steps[1:], traits)]
+        steps = _with_repeats(steps, traits, keeps_order="watch" in content)
     fitted = fit({**content, "timeline": steps}, traits)
     timeline = [one.step for one in fitted.steps]
     role: TrialRole = "mixed" if is_mixed else "candidate"
@@ -134,6 +134,17 @@ def _replay(wipe: str, node: Any, traits: Traits) -> Iterator[RawStep]:
         yield {**again.step, "at": f"end of {wipe} + 1s", "name": f"{wipe}-upgrade"}
 
 
+def _with_repeats(steps: Sequence[RawStep], traits: Traits, *, keeps_order: bool) -> list[RawStep]:
+    """Add the repeats at the end. In a long trial, a restart there would cure the earlier faults."""
+    repeats = {step["name"]: step for step in _repeats_at_candidate(steps[1:], traits)}
+    ordered = []
+    for step in steps:
+        ordered.append(step)
+        if keeps_order and (repeat := repeats.pop(f"{step.get('name')}-candidate", None)):
+            ordered.append(repeat)
+    return [*ordered, *repeats.values()]
+
+
 def _repeats_at_candidate(steps: Sequence[RawStep], traits: Traits) -> Iterator[RawStep]:
     """Repeat each fault whose random targets may all be in groups that the release does not change."""
     if len(traits.changed_groups) == len(traits.groups):
@@ -144,10 +155,13 @@ def _repeats_at_candidate(steps: Sequence[RawStep], traits: Traits) -> Iterator[
     }
     for number, step in enumerate(steps, 1):
         kind, fault = kind_of(step), fault_of(step)
-        if "pick" in fault and "of" not in fault and "each" not in step and kind != REQUEST:
+        is_random = "pick" in fault and "of" not in fault and "each" not in step
+        if is_random and kind != REQUEST and as_list(step.get("role")) != ["expendable"]:
             fields = {key: value for key, value in fault.items() if key not in ("by", "where", "but")}
             name = f"{step.get('name', f'{kind}-{number}')}-candidate"
-            kept: RawStep = {key: step[key] for key in ("for", "only_if") if key in step}
+            kept: RawStep = {
+                key: step[key] for key in ("for", "only_if", "skip_with", "setup") if key in step
+            }
             yield {kind: fields | targets, "name": name, **kept}
             yield from _follow_ups(steps[number:], step.get("name", name), name)
 

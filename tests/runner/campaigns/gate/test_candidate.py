@@ -131,7 +131,7 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
 )
 def test_every_scenario_that_an_unusual_network_keeps_can_be_planned(tmp_path, nodes):
     loaded = read(tmp_path, nodes=nodes)
-    assert {"crash-all", "relapse", "upgrade"} <= set(scenario_names(loaded.scenarios))
+    assert {"crash-all", "long", "upgrade"} <= set(scenario_names(loaded.scenarios))
     for scenario in loaded.scenarios.values():
         assert len({one.step for one in occurrences(scenario, 1)}) == len(scenario.timeline)
 
@@ -147,7 +147,7 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
     assert occurrences(loaded.scenarios["pause-leader"], 1)[1].chosen.targets == ("n1",)
     assert loaded.scenarios["membership"].timeline[1].fault.operation == "exit"
     assert loaded.scenarios["resync"].workload[0].to.of == ("n1", "n2", "n3")
-    assert loaded.scenarios["relapse"].explicit[-1].that.predicate.rate > 1 / 3
+    assert loaded.scenarios["long"].explicit[-1].that.predicate.rate > 1 / 3
     assert early_end(loaded.gate, loaded.gate.series[0], GateTrial("s", 1), whole=True) == "violated"
     assert loaded.gate.auto_jobs
 

@@ -25,7 +25,7 @@ STEPS = {
     "compare-halves": "upgrade restart-previous reconnects",
     "pause-leader": "pause pause-others pause-candidate",
     "pause-any-node": "",
-    "relapse": "crash split crash-candidate",
+    "long": "resync outage crash crash-candidate restart pause stall skew slow leave isolation split",
     "partition-halves": "split",
     "partition-thirds": "split-thirds",
     "crash-all": "blackout",
