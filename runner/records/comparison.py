@@ -6,8 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-Design = Literal["periods", "halves", "peaks"]
-"""How a trial gave both versions the same conditions: in adjacent periods, side by side, or in overloads."""
+Design = Literal["periods", "halves", "rate", "size"]
+"""How a trial gave both versions the same conditions: in adjacent periods, side by side, or in overloads
+that raise the rate or the size of writes."""
 Kind = Literal["pace", "service", "cost", "leak", "peers", "answers", "errors", "metrics"]
 Status = Literal["different", "suspected", "accepted", "listed", "same", "not compared"]
 """``different`` refuses a release, and ``suspected`` needs another trial. The others prevent no launch."""

@@ -30,6 +30,7 @@ scenarios:  # those that refuse most often come first
   - {file: restart-isolated.yaml, optional: true}
   - {file: membership.yaml, optional: true}
   - {file: epoch.yaml, optional: true}
+  - {file: large-values.yaml, optional: true}
   - {file: slow-links.yaml, optional: true}
   - {file: overload.yaml, optional: true}
 pass: {inconclusive: 2}
