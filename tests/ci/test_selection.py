@@ -31,6 +31,7 @@ FAULTS_BY_TRIAL = {
     "system/test_lying_agents.py::test_faults_of_an_honest_agent_are": "churn cut link restart start starve",
     "system/test_lying_agents.py::test_faults_of_an_honest_agent_on_attached": "pause reset",
     "system/test_churn_and_upgrade.py::test_rolling_upgrade_and_rollback": "upgrade",
+    "system/test_overload.py::test_truncated_value_is_a_lost_write": "overload",
     "system/test_participants.py": "isolate",
     "system/test_storage_faults.py::test_storage_fault_is": "backup crash_point damage fsync power_loss",
 }

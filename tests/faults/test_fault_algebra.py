@@ -57,6 +57,7 @@ WRITTEN = [
     ("upgrade", {"pick": 2, "to": "v2"}),
     ("request", {"of": "n1", "http": "/compact"}),
     ("twins", {"of": ["n4"], "spares": "miners", "keys": ["key"]}),
+    ("overload", "rate"),
     ("activity", {"provider": {"type": "process", "path": "true"}}),
 ]
 
@@ -116,7 +117,7 @@ def test_model_round_trips_through_its_description(faults):
 
 
 @settings(max_examples=60)
-@given(st.sampled_from([w for w in WRITTEN if w[0] != "activity"]), st.integers(0, 5), st.data())
+@given(st.sampled_from([w for w in WRITTEN if w[0] not in ("activity", "overload")]), st.integers(0, 5), st.data())
 def test_model_is_the_same_whether_a_fault_reaches_its_targets_in_two_batches_or_all_at_once(
     written, seed, data
 ):
