@@ -44,7 +44,7 @@ from runner.scenario.networks.gate_settings import check_gate_settings
 from runner.scenario.networks.genesis import check_protocol_times
 from runner.scenario.networks.links import check_links
 from runner.scenario.networks.network import ParsedNetwork, read_network, read_standard_fields
-from runner.scenario.networks.node_variables import check_templates
+from runner.scenario.networks.node_variables import check_snapshots, check_templates
 from runner.scenario.networks.versions import check_upgrades
 from runner.scenario.problems import Loc, Report, misspelt
 from runner.scenario.resolved_keys import OPTIONAL, RESOLVED, SEED_NAMES, STANDARD
@@ -308,6 +308,7 @@ class Checker:
             if not self.origin:  # a run's stored scenario is exempt, so that it stays readable
                 check_protocol_times(parsed_network.network, self.context)
                 check_templates(parsed_network.network, parsed_network.groups, self.context)
+                check_snapshots(parsed_network.network, parsed_network.groups, self.context)
         self._check_links(parsed_network)
 
     def _build_scenario(

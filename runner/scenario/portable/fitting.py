@@ -22,7 +22,7 @@ from runner.scenario.portable.raw_steps import PORTABLE_STEP_KEYS, fault_of
 from runner.scenario.portable.timeline import FittedStep, fit_timeline
 from runner.scenario.portable.traits import NoDataFolder, Traits, Unsupported
 from runner.scenario.problems import Loc, Report
-from runner.scenario.standard.conditions import declared_blocks
+from runner.scenario.standard.conditions import declared_blocks, is_offline_copy
 
 BASE_KEYS = ("seatrial", "parameters", "network", "workload", "recovery")
 """The sections of a scenario from which its ``Traits`` are loaded."""
@@ -119,7 +119,7 @@ def longer_recovery(extra: str, traits: Traits) -> str | None:
 def pace_expectation(pace: Mapping[str, Any], traits: Traits) -> dict[str, Any] | None:
     """Return the expectation for the written ``pace``; None if the chain owes no progress."""
     network = traits.network
-    if not traits.base.workload and "on_demand" in declared_blocks(network):
+    if not traits.base.workload and ("on_demand" in declared_blocks(network) or is_offline_copy(network)):
         return None
     owed = (part.predicate for one in traits.base.expect if one.name == RECOVERY for part in conditions(one))
     if not (progress := next((vars(check) for check in owed if check.name == "progress"), None)):

@@ -17,6 +17,7 @@ from runner.records.comparison import (
     Design,
     TrialComparison,
 )
+from runner.records.events.calls import OLD_BLOCKS
 
 Trials = Sequence[tuple[str, TrialComparison]]
 """The name of each trial's run folder, with its comparison."""
@@ -62,6 +63,8 @@ def _without_finding(trials: Trials, known: set[tuple[str, str]]) -> Iterator[Co
                 known |= {(measure, one.of), (measure, "")}
         if totals:
             text = "compared" if measure == ERROR_LINE else f"{max(totals.values())} compared"
+            heights = max((one.count for _, one in examined if one.measure == OLD_BLOCKS), default=0)
+            text += f", and {heights:,} old blocks" * (measure == ANSWER and heights > 0)
             yield Comparison(kind, measure, "", "same", _TITLES[measure], text, trials=tuple(totals))
     for _, one in examined:
         if one.problem and (one.measure, one.of) not in known:
