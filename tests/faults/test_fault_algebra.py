@@ -117,7 +117,11 @@ def test_model_round_trips_through_its_description(faults):
 
 
 @settings(max_examples=60)
-@given(st.sampled_from([w for w in WRITTEN if w[0] not in ("activity", "overload")]), st.integers(0, 5), st.data())
+@given(
+    st.sampled_from([w for w in WRITTEN if w[0] not in ("activity", "overload")]),
+    st.integers(0, 5),
+    st.data(),
+)
 def test_model_is_the_same_whether_a_fault_reaches_its_targets_in_two_batches_or_all_at_once(
     written, seed, data
 ):
