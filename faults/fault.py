@@ -246,6 +246,10 @@ class Fault(Values):
         """Return the overload that the step puts on the network, if any."""
         return None
 
+    def overloads_host(self) -> bool:
+        """Return whether the step saturates the machine, so that no other trial may be judged meanwhile."""
+        return False
+
     def longest_wait_s(self) -> float:
         """Return the longest duration in seconds of a step that runs outside the agents, such as an activity.
         It is 0 for other faults.

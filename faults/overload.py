@@ -42,6 +42,10 @@ class Overload(Fault, kind="overload", short="raises", momentary=True):
         """Return this fault, which the engine runs."""
         return self
 
+    def overloads_host(self) -> bool:
+        """Return whether it raises the rate. A few large values disturb no other trial."""
+        return self.raises == "rate"
+
     def longest_wait_s(self) -> float:
         """Return the time after which the step is abandoned."""
         return LONGEST_S

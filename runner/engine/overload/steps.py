@@ -77,7 +77,7 @@ class OverloadSteps:
                 self._reads.choose(client, facts, writes)
             return [future.result() for future in [_in_thread(job) for job in jobs]]
 
-        self._running[_in_thread(run)] = partial(self._finish, occurrence, fault, now, then)
+        self._running[_in_thread(run)] = partial(self._finish, occurrence, fault, now, seconds, then)
 
     def _writes(
         self, agents: Agents, name: str, fault: Overload, running: set[str], seconds: float
@@ -115,6 +115,7 @@ class OverloadSteps:
         occurrence: PlannedOccurrence,
         fault: Overload,
         began: float,
+        seconds: float,
         then: Callable[[Reply], None],
         future: Future[list[OverloadResult]],
     ) -> None:
@@ -133,6 +134,7 @@ class OverloadSteps:
             step=occurrence.step,
             raises=fault.raises,
             baseline=fault.baseline,
+            seconds=seconds,
             results=results,
             **since(began),
         )

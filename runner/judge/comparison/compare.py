@@ -19,6 +19,7 @@ from runner.judge.comparison.releases import release_names
 from runner.judge.comparison.service import service
 from runner.judge.comparison.sides import Outcome, Pair, Side, whole_network
 from runner.judge.comparison.trial import ComparedTrial
+from runner.judge.excuses.host_stalls import HostStalls
 from runner.records.comparison import Change, Design, Examined, Figure, TrialComparison
 from runner.records.events import calls, comparisons, log_kinds
 from runner.records.events.union import EVENTS
@@ -85,7 +86,7 @@ def _compare_peaks(scenario: Scenario, index: JournalIndex, programs: list[Any])
     versions = zip(index.overloads, periods, strict=True)
     if not is_complete or any(event["baseline"] == bool(period.candidate) for event, period in versions):
         return None
-    design, outcomes = index.overloads[0]["raises"], list(peaks(index.overloads))
+    design, outcomes = index.overloads[0]["raises"], list(peaks(index.overloads, HostStalls.of(index)))
     return TrialComparison(
         design,
         *release_names(ComparedTrial(scenario, index, design, periods, {}), programs),

@@ -6,17 +6,19 @@ from collections.abc import Iterator, Sequence
 from itertools import takewhile
 
 from runner.judge.comparison.sides import Outcome
+from runner.judge.excuses.host_stalls import HostStalls
 from runner.records.comparison import FACTOR, MEASURES, Examined, Figure
 from runner.records.events.workloads import OverloadEvent, OverloadResult, Peak
 from runner.records.overloads import GENERATOR_LIMITS
 
+MIN_SHARE = 0.05
 CROWDING = 1.25
 """Reads and writes share the CPU. If one kind gains this much, that may be why the other has lost."""
 Peaks = tuple[list[Peak], Peak]
 """Those of the previous version, and that of the candidate."""
 
 
-def peaks(events: Sequence[OverloadEvent]) -> Iterator[Outcome]:
+def peaks(events: Sequence[OverloadEvent], stalls: HostStalls) -> Iterator[Outcome]:
     """Yield the figures of each workload and of the read calls."""
     rates, sizes = (_by_load([one for one in events if one["raises"] == kind]) for kind in ("rate", "size"))
     are_several = len({*rates, *sizes} - {""}) > 1
@@ -29,7 +31,7 @@ def peaks(events: Sequence[OverloadEvent]) -> Iterator[Outcome]:
         measure, of = "peak_writes" if load else "peak_reads", load * are_several
         if load in measured:
             others = [one for name, one in measured.items() if name != load]
-            yield _peak(measure, of, *measured[load], others)
+            yield _peak(measure, of, *measured[load], others, _slowdown(events, stalls))
         else:
             yield Examined(measure, of, problem=_untried(*before, after))
     for load, (before, after) in sizes.items():
@@ -44,11 +46,25 @@ def _by_load(events: Sequence[OverloadEvent]) -> dict[str, tuple[list[OverloadRe
     return {load: pair for load, pair in pairs.items() if pair[0]}
 
 
+def _slowdown(events: Sequence[OverloadEvent], stalls: HostStalls) -> float:
+    """Return how many times as much of its time the host gave the nodes in a baseline as afterwards."""
+
+    def share(event: OverloadEvent) -> float:
+        lost_s = stalls.lost_s(event["from"], event["from"] + event["seconds"])
+        return max(MIN_SHARE, 1 - lost_s / event["seconds"])
+
+    rising = [one for one in events if one["raises"] == "rate"]
+    before = min(share(one) for one in rising if one["baseline"])
+    return before / share(next(one for one in rising if not one["baseline"]))
+
+
 def _untried(*results: OverloadResult) -> str:
     return next(one["untried"] for one in results if "untried" in one)
 
 
-def _peak(measure: str, of: str, before: list[Peak], after: Peak, others: Sequence[Peaks]) -> Outcome:
+def _peak(
+    measure: str, of: str, before: list[Peak], after: Peak, others: Sequence[Peaks], slowdown: float
+) -> Outcome:
     """Compare with the lowest baseline, beyond the ratio between the baselines.
 
     That ratio shows the noise, and also how much an overload's data slows the next one down.
@@ -61,7 +77,9 @@ def _peak(measure: str, of: str, before: list[Peak], after: Peak, others: Sequen
     gains = (new["rate"] / max(1.0, *(one["rate"] for one in old)) for old, new in others)
     gain = max((one for one in gains if one >= CROWDING), default=1.0)
     floor = lowest - lowest / (FACTOR * gain * highest / lowest)
-    return Figure(measure, of, (lowest,), (after["rate"],), max(floor, MEASURES[measure].floor))
+    is_explained = slowdown > 1 and lowest - after["rate"] * slowdown < floor
+    doubt = "the host was busier in the candidate's overload" * is_explained
+    return Figure(measure, of, (lowest,), (after["rate"],), max(floor, MEASURES[measure].floor), doubt)
 
 
 def _largest_value(of: str, before: OverloadResult, after: OverloadResult) -> Outcome:

@@ -223,4 +223,6 @@ class OverloadEvent(Stamped, Since):
     step: str
     raises: Literal["rate", "size"]
     baseline: bool
+    seconds: float
+    """How long a rising load lasts."""
     results: Sequence[OverloadResult]

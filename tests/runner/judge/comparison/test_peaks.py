@@ -5,15 +5,22 @@ import pytest
 from runner.campaigns.gate.comparison.acceptance import proposal
 from runner.campaigns.gate.comparison.pooling import pool
 from runner.judge.comparison.peaks import peaks
+from runner.judge.excuses.host_stalls import HostStalls, Stall
 from runner.records.comparison import Examined, Figure, TrialComparison
 
 
-def compared(raises, *steps):
+def compared(raises, *steps, stalls=()):
     events = [
-        {"raises": raises, "baseline": number < len(steps), "results": results}
+        {
+            "raises": raises,
+            "baseline": number < len(steps),
+            "from": 10 * number,
+            "seconds": 7,
+            "results": results,
+        }
         for number, results in enumerate(steps, 1)
     ]
-    found = list(peaks(events))
+    found = list(peaks(events, HostStalls(stalls)))
     figures, examined = (tuple(one for one in found if isinstance(one, kind)) for kind in (Figure, Examined))
     trial = TrialComparison(raises, "1.0", "1.1", figures=figures, examined=examined)
     return {one.measure: one for one in pool([("run-1", trial), ("run-2", trial)])}
@@ -40,6 +47,12 @@ def peak(rate, limit="node", load="load"):
 )
 def test_peak_is_compared_beyond_the_noise_of_the_previous_version(results, status):
     assert compared("rate", *([one] for one in results))["peak_writes"].status == status
+
+
+@pytest.mark.parametrize(("rate", "status"), [(500, "suspected"), (100, "different")])
+def test_busier_host_casts_doubt_on_the_loss_that_it_explains(rate, status):
+    found = compared("rate", [peak(1000)], [peak(1000)], [peak(rate)], stalls=[Stall(30, 37, 3.5, "cpu")])
+    assert found["peak_writes"].status == status
 
 
 def test_more_writes_may_take_the_cpu_of_the_reads():
