@@ -464,7 +464,7 @@ class _Reader:
             partial=tuple(one for one in never if one in windowed_predicates(scenario)),
             has_faults=bool(scenario.timeline),
             is_long=scenario.watch is not None,
-            overloads_host=any(step.fault.overload() for step in scenario.timeline),
+            overloads_host=any(step.fault.overloads_host() for step in scenario.timeline),
         )
 
     def _network_path(self, item: SeriesFields, raw_scenario: Mapping[str, Any]) -> str:
