@@ -205,7 +205,7 @@ class LocalDriver:
 
     def has_limited_overlay(self, name: str) -> bool:
         """Return whether a node's data folder is an overlay that cannot rename the snapshot's folders."""
-        return name in self._mounted and name in self._snapshots.overlays and self.link.hello["rootless"]
+        return name in self._mounted and name in self._snapshots.limited
 
     def saved(self, name: str) -> Mapping[str, str]:
         """Return the values that set-up steps stored for a node with ``save``, and ``$run``."""

@@ -34,6 +34,8 @@ class SharedSnapshots:
         self._network, self._run, self._link, self._readable = network, run, link, readable
         self.overlays: dict[str, Survey] = {}
         """The nodes whose data folder is an overlay."""
+        self.limited: set[str] = set()
+        """Those whose overlay cannot rename the snapshot's folders."""
 
     def share(self, base: Path, report: Report, meanwhile: Meanwhile) -> None:
         """Fill the data folders, before set-up. Raises NetworkError, LinkError, UnknownVariable."""
@@ -76,13 +78,15 @@ class SharedSnapshots:
             return False
         changes = self._run / SNAPSHOT_DIRECTORY / name
         try:
-            self._link.request("share", node=name, snapshot=str(found.folder), upper=str(changes))
+            reply = self._link.request("share", node=name, snapshot=str(found.folder), upper=str(changes))
         except LinkError as error:
             if error.kind != "failed":
                 raise
             report(f"{found.folder} must be copied, because overlayfs is not available ({error})")
             return False
         self.overlays[name] = found
+        if not reply["renames_folders"]:
+            self.limited.add(name)
         return True
 
     def _require_space(self, needed_bytes: int) -> None:

@@ -21,7 +21,7 @@ from faults.agent.conditions.registry import make_reconcilers
 from faults.agent.discovery.location import NodeLocation, host_addresses
 from faults.agent.discovery.lookup import read_description
 from faults.agent.discovery.remote_nodes import read_peers
-from faults.agent.disks.overlay import protect
+from faults.agent.disks.overlay import is_real_root, protect
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel.members import ExcludedProcesses
 from faults.agent.kernel.spawn import Stdio
@@ -278,7 +278,7 @@ class Server:
             raise Refused(f"{spec.name} has no data folder")
         volumes.share(spec.name, spec.data, str(request["snapshot"]), str(request["upper"]))
         self._nodes.disks.resets[spec.name] = partial(volumes.discard_changes, spec.name, spec.data)
-        return {}
+        return {"renames_folders": is_real_root()}
 
     def _do_mount(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Mount a local ``node``'s volume and overlay ahead of its start, because that can take long."""

@@ -47,3 +47,11 @@ def test_exit_for_want_of_space_counts_only_if_a_fault_took_the_space(tmp_path, 
     assert [one["event"] for one in record] == ["run", "exited"][: 1 + counts]
     assert bool(record.directory_problem()) != counts
     record.close()
+
+
+@pytest.mark.parametrize(("node", "counts"), [("rootless", False), ("n2", True)])
+def test_failed_rename_counts_only_if_no_overlay_explains_it(tmp_path, node, counts):
+    record = JournalRecorder(RunDirectory.create(tmp_path, "halves"), has_limited_overlay="rootless".__eq__)
+    record.write({"t": 1.0, "event": "exited", "node": node, "last_words": "db: invalid cross-device link"})
+    assert bool(record.directory_problem()) != counts
+    record.close()
