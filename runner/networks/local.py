@@ -32,7 +32,7 @@ from runner.networks.agents.link import AgentLink, LinkError, OnEvent
 from runner.networks.base import Meanwhile, Missing, NetworkError, Report, describe_nodes, group_of, nothing
 from runner.networks.description import DEVNET_PORTS, Group, Network
 from runner.networks.readiness import wait_ready
-from runner.networks.setup_steps import SetupRunner
+from runner.networks.setup_steps import SNAPSHOT_DIRECTORY, SetupRunner
 from runner.networks.snapshot_sharing import SharedSnapshots
 
 AGENT = state_directories.AGENT
@@ -170,6 +170,9 @@ class LocalDriver:
             self._agent.wait()
             leftovers.append("the agent did not exit in time and had to be killed")
         self._agent = None
+        for work in (self._run / SNAPSHOT_DIRECTORY).glob("*.work/work"):
+            with contextlib.suppress(OSError):
+                work.chmod(0o700)  # overlayfs leaves it unreadable, which would stop an upload of the run
         if self._state is not None:
             leftovers += [
                 f"{text}: run 'seatrial heal' to retry the cleanup"

@@ -14,13 +14,12 @@ from functools import partial
 from pathlib import Path
 
 from faults.agent.disks.data_folder import clone, copy, reflink
-from faults.quantities import format_bytes
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Meanwhile, NetworkError, Report
 from runner.networks.description import Network
 from runner.networks.setup_steps import SNAPSHOT_DIRECTORY, in_thread
-from runner.networks.snapshots import Survey, snapshots_of, survey
+from runner.networks.snapshots import Survey, megabytes, snapshots_of, survey
 from runner.records.run_directory import MIN_FREE_BYTES
 
 SLOW_DISK_BYTES_S = 20e6
@@ -61,7 +60,7 @@ class SharedSnapshots:
         for name, folder in folders.items():
             found = surveys[folder]
             how = "a copy" if name in copied else "an overlay"
-            report(f"{name} starts on {how} of {folder} ({format_bytes(found.total_bytes)})")
+            report(f"{name} starts on {how} of {folder} ({megabytes(found.total_bytes)})")
             try:
                 in_thread(partial(self._fill, name, found), meanwhile)
             except OSError as error:
@@ -93,8 +92,8 @@ class SharedSnapshots:
         free_bytes = shutil.disk_usage(self._run).free
         if needed_bytes and needed_bytes + MIN_FREE_BYTES > free_bytes:
             raise NetworkError(
-                f"{self._run}: copies of the snapshots need {format_bytes(needed_bytes)}, and only "
-                f"{format_bytes(free_bytes)} are free; free some space, or choose another --out"
+                f"{self._run}: copies of the snapshots need {megabytes(needed_bytes)}, and only "
+                f"{megabytes(free_bytes)} are free; free some space, or choose another --out"
             )
 
     def _fill(self, name: str, found: Survey) -> None:

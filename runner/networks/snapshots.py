@@ -54,6 +54,11 @@ def survey(folder: Path) -> Survey:
         raise NetworkError(f"snapshot: {error.filename} cannot be read: {error.strerror}") from None
 
 
+def megabytes(size: int) -> str:
+    """Format an amount of disk space."""
+    return f"{size / 1e6:,.0f} MB"
+
+
 class _Walk:
     def __init__(self, folder: Path) -> None:
         self._found = Survey(folder)

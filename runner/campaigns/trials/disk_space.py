@@ -8,10 +8,9 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from faults.quantities import format_bytes
 from runner.networks.setup_steps import SNAPSHOT_DIRECTORY
 from runner.networks.snapshot_sharing import can_reflink
-from runner.networks.snapshots import snapshots_of, survey
+from runner.networks.snapshots import megabytes, snapshots_of, survey
 from runner.records.run_directory import MIN_FREE_BYTES, DirectoryError
 from runner.scenario.model import Scenario
 
@@ -29,8 +28,8 @@ def trials_that_fit(scenario: Scenario, out: Path) -> int | None:
     free_bytes = shutil.disk_usage(folder).free
     if (fitting := (free_bytes - MIN_FREE_BYTES) // needed_bytes) < 1:
         raise DirectoryError(
-            f"{out}: a trial needs {format_bytes(needed_bytes + MIN_FREE_BYTES)} for its nodes' data, and "
-            f"only {format_bytes(free_bytes)} are free; free some space, or choose another folder with --out"
+            f"{out}: a trial needs {megabytes(needed_bytes + MIN_FREE_BYTES)} for its nodes' data, and "
+            f"only {megabytes(free_bytes)} are free; free some space, or choose another folder with --out"
         )
     return fitting
 
