@@ -169,12 +169,13 @@ class CampaignScheduler:
                 self._repeat_on_previous(lock)
         return self._decision
 
-    def _wait(self) -> None:
+    def _wait(self) -> list[ProcessExit[GateTrial]]:
         pool = self._pool
-        pool.wait()
+        exits = pool.wait()
         runs = {trial: self._folder.trials / attempt.run for trial, (attempt, _) in pool.running.items()}
         if self._progress and (line := self._progress.line(self._clock.now(), runs)):
             pool.note(line)
+        return exits
 
     def _repeat_on_previous(self, lock: int) -> None:
         """Repeat each series' first failed trial with its seed, but without the upgrade."""
