@@ -381,7 +381,10 @@ class LocalDriver:
         return versions
 
     def _programs(self) -> list[fingerprints.NodeProgram]:
-        named = list(self._named_programs())
+        named = [
+            replace(one, file=one.file and str(self.readable_path(Path(one.file))))
+            for one in self._named_programs()
+        ]
         wrapped = {program.group for program in named if fingerprints.may_be_wrapper(program)}
         # Without a readiness check, a wrapper may not have started the node yet.
         groups = [group for group in self.network.groups if group.name in wrapped and group.ready]
@@ -418,7 +421,7 @@ class LocalDriver:
         for name, source in group.files.items():
             path = self._base / command_variables.substitute(source, all_nodes[node.name], all_nodes)
             try:
-                text = input_files.read_text(path)
+                text = input_files.read_text(self.readable_path(path))
             except OSError as error:
                 raise NetworkError(
                     f"{node.name}: 'files' names {path}, which cannot be read: {error.strerror}"

@@ -65,6 +65,8 @@ class TrialPool:
     _freshly_reset: set[str] = field(default_factory=set)
     """Networks that no trial has used since they were reset."""
     _locked_until: dict[str, float] = field(default_factory=dict)
+    _keeps_failed: bool = True
+    """Whether a failed trial's network may still be running on its data. Assumed until a trial starts."""
     _emptied: set[str] = field(default_factory=set)
 
     @property
@@ -157,6 +159,7 @@ class TrialPool:
         """Record a trial, then start its process. Raises DirectoryError."""
         if self.folder:  # the campaign then stops, and can be resumed without having spent a trial
             require_space(self.folder)
+        self._keeps_failed = request.options.keep_failed
         attempt = self._record(trial, request.options.name, network)
         self.running[trial] = attempt, network
         try:
@@ -268,20 +271,18 @@ class TrialPool:
             self.on_result(entry)
 
     def _remove_spent_data(self) -> None:
-        """In a gate, delete the data of the held trials, and of the undecided ones that they replace."""
+        """In a gate, delete the data of the trials that held, were cancelled, or that a held one replaces."""
         if not (self.folder and (self.folder / trial_records.CAMPAIGN_FILES[0]).exists()):
             return
         entries = [one for one in self.history.entries.values() if one.attempt.trial not in self.running]
-        held = {
-            one.attempt.trial.series: one.attempt.sequence for one in entries if one.result.outcome == "held"
-        }
-        for entry in entries:
-            is_replaced = entry.attempt.sequence <= held.get(entry.attempt.trial.series, 0)
-            run = self.folder / TRIALS / entry.attempt.run
-            has_failed = entry.result.outcome == "violated" or entry.result.damage
-            if is_replaced and not has_failed and entry.attempt.run not in self._emptied:
-                remove_data(run)
-                self._emptied.add(entry.attempt.run)
+        held = {one.attempt.trial.series for one in entries if one.result.outcome == "held"}
+        for attempt, result in ((one.attempt, one.result) for one in entries):
+            is_spent = attempt.trial.series in held or (attempt.ending and attempt.ending.cancelled)
+            may_be_kept = self._keeps_failed and result.outcome != "held"
+            is_needed = result.outcome == "violated" or result.damage or may_be_kept
+            if is_spent and not is_needed and attempt.run not in self._emptied:
+                remove_data(self.folder / TRIALS / attempt.run)
+                self._emptied.add(attempt.run)
 
     def _mark_network_locked(self, trial: GateTrial, network: str | None) -> None:
         """Mark an existing network as unavailable until the lease of its killed trial has expired."""

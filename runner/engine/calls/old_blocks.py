@@ -26,9 +26,9 @@ FIRST_CALL_S, OTHER_CALLS_S = 240.0, 60.0
 """The time for the first call, which reads whole blocks, and for all others together."""
 BEFORE_HALT = 0.1
 """The fraction of these times that is spent while a planned halt is approaching."""
-BATCH, BATCH_S = 8, 0.5
+BATCH, BATCH_S = 4, 0.5
 """The most requests that a node gets at once. Fewer are sent while a batch takes longer than this."""
-MAX_CHANGES, MAX_NAMED = 40, 3
+MAX_CHANGES, MAX_NAMED, MAX_RETRIES = 40, 3, 30
 _DIGEST_CHARS = 8
 
 
@@ -98,7 +98,12 @@ class Reader:
 
     def _reduce(self, call: GroupCall, response: responses.Response) -> Answer | str | None:
         if response.kind != "answer":
-            return response.outcome if response.kind == "error" else None
+            # A server that fails on a damaged record may just hang up.
+            return (
+                response.outcome
+                if response.kind == "error" or response.outcome == "connection reset"
+                else None
+            )
         try:
             rows = rows_of(response.document, call.about, call.call.ignore, self._salt)
         except TooManyFields:
@@ -146,14 +151,9 @@ class OldBlocks:
             asks = [(height, node) for height, (node, _) in sample.answers.items() if node in nodes]
             within_s = 2 * sample.took_s + 2 * call.timeout_s
             first = {height: one for height, _, one in reader.read(call, asks, within_s) if one is not None}
-            changed = {height for height, one in first.items() if any(_changes(sample, height, one))}
-            # A change must be repeatable. Many are no accident, so a few of them are read again.
-            again = reader.read(call, [ask for ask in asks if ask[0] in changed][:100], within_s)
-            for height, _, second in again:
-                if second is None or {*_changes(sample, height, second)}.isdisjoint(
-                    _changes(sample, height, first[height])
-                ):
-                    del first[height]
+            failed = [ask for ask in asks if isinstance(first.get(ask[0]), str)]
+            for height in _passing_errors(reader, call, failed):
+                del first[height]
             yield {
                 "call": call.call.name,
                 "about": call.about,
@@ -162,6 +162,18 @@ class OldBlocks:
                 "growth": max(highest - self._highest, 0),
                 **_summary(sample, first),
             }
+
+
+def _passing_errors(reader: Reader, call: GroupCall, failed: Sequence[tuple[int, str]]) -> set[int]:
+    """Return the heights whose error may come from the load. The first few are read again, one at a time."""
+    tried = failed[:MAX_RETRIES]
+    repeated = {
+        height
+        for ask in tried
+        for height, _, one in reader.read(call, [ask], call.timeout_s)
+        if isinstance(one, str)
+    }
+    return set() if len(repeated) == len(tried) else {height for height, _ in failed} - repeated
 
 
 def _changes(sample: _Sample, height: int, after: Answer | str) -> Iterator[tuple[str, Path]]:

@@ -60,12 +60,12 @@ def test_one_damaged_block_is_a_certain_difference(damaged, change):
 
 
 def test_a_new_field_or_a_passing_error_is_no_damage():
-    failing = {700}
+    failing = set(range(700, 800))
 
     def candidate(height):
         return failing.remove(height) if height in failing else block(height, size=1)
 
-    assert compared(block, candidate) == ([], TIP - 1)
+    assert compared(block, candidate) == ([], TIP - 100)
 
 
 @pytest.mark.parametrize(
