@@ -9,6 +9,7 @@ from runner.engine.watch_flags import Flag, WatchFlags
 from runner.judge.judge import judge
 from runner.scenario.standard.watch import WATCH
 from tests.builders.simulated_engine import simulated_run
+from tests.ci.marks import full
 
 pytestmark = pytest.mark.long
 
@@ -43,8 +44,8 @@ def violated(verdict):
 @pytest.mark.parametrize(
     ("options", "least_s"),
     [
-        ({"early": "decided"}, 50),
-        ({"watch_s": 0.0}, 21),
+        full({"early": "decided"}, 50),
+        full({"watch_s": 0.0}, 21),
         ({"changes": [(0, Flag.GATE_GOES_ON, True), (85, Flag.GATE_GOES_ON, False)]}, 75),
     ],
 )
@@ -54,6 +55,7 @@ def test_the_run_lasts_for_its_watch_its_last_deadline_and_its_gate(monkeypatch,
     assert least_s <= run.when("heal")[0] - run.clock.zero < least_s + 10
 
 
+@pytest.mark.full
 def test_a_halt_in_the_last_moment_prolongs_the_run_until_it_is_a_violation(monkeypatch, tmp_path):
     (end,) = finished(monkeypatch, tmp_path / "healthy")[0].when("heal")
     assert violated(finished(monkeypatch, tmp_path / "halts", halt=(end - 3, inf))[1]) == [WATCH]

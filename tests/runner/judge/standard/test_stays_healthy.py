@@ -6,6 +6,7 @@ from runner.judge.judge import judge
 from runner.scenario import load
 from runner.scenario.standard.watch import WATCH
 from tests.builders.journals import Journal, World, chain, names
+from tests.ci.marks import full
 
 pytestmark = pytest.mark.long
 
@@ -58,7 +59,7 @@ def failed(verdict):
     ("facts", "condition"),
     [
         (late_at_n1(lambda t: chain(4 * t) | {"head": chain(4 * t, "x")["head"]}), "agree"),
-        (late_at_n1(lambda t: "refused"), "up"),
+        full(late_at_n1(lambda t: "refused"), "up"),
         (pausing((LATE, 20)), "progress"),
         (pausing((50, 8), (75, 8), (100, 8)), "progress"),
         (SLOW, "progress"),
