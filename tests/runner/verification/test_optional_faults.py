@@ -43,8 +43,10 @@ def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
         )
         for name in ("kill", kind)
     }
-    searched = SimpleNamespace(resolved={"resolved": {"optional": [kind]}}, timeline=())
+    searched = SimpleNamespace(resolved={"resolved": {"optional": [kind]}}, timeline=(), watch=None)
     assert (kind in required_proofs(searched, proofs)) == is_required
+    long = SimpleNamespace(resolved={}, timeline=(), watch="5m")
+    assert (kind in required_proofs(long, proofs)) == (kind != "link")
 
 
 def with_stall(journal, *, syncs, optional=True, **document):
