@@ -35,7 +35,7 @@ class OverloadReads:
         """Try each group's calls at one node, unless that is done. Blocks."""
         if self._calls is not None:
             return
-        chosen = {}
+        chosen: dict[str, list[tuple[GroupCall, Mapping[str, Any]]]] = {}
         for group in (one for one in self._scenario.network.groups if not one.helper):
             if nodes := [node for node in group.members if node in facts]:
                 height = Finality(self._scenario, group).final([facts[node] for node in nodes])

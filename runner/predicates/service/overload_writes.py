@@ -29,7 +29,7 @@ def with_overloads(
                 size = f" with {format_size(size_of(damage['number']))}" * (event["raises"] == "size")
                 text = (
                     f"{damage['key']}, written{size} in '{event['trial']}', {problem} "
-                    f"{names(damage['nodes'])}; affected: {damage['count']} of the {read['examined']} "
+                    f"{names([*damage['nodes']])}; affected: {damage['count']} of the {read['examined']} "
                     "acknowledged writes that were read back"
                 )
                 cause = Cause(workload=load.name, key=damage["key"], nodes=tuple(damage["nodes"]))

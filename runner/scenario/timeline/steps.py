@@ -267,11 +267,12 @@ def _check_keys_for_fault(
     schedules_own_targets = fault_class.timed
     if runs_to_completion:
         subject = "it" if issubclass(fault_class, Targets) else "it has no targets, and"
+        limit = " or reaches its 'timeout'" * (kind != "overload")
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
             if key in raw and (kind, key) != ("request", "for"):  # 'read_request' checks a request's 'for'
                 report_key(
                     key,
-                    f"'{kind}' takes no '{key}': {subject} runs until it finishes or reaches its 'timeout'",
+                    f"'{kind}' takes no '{key}': {subject} runs until it finishes{limit}",
                 )
     elif fault_class.momentary:
         for key in ("for", "until", "flap", "onset", "heal"):
