@@ -14,7 +14,8 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Any, Protocol
 
-from faults.agent.workload.key_read_back import MANY_KEYS_S, OPTIONAL_S
+from faults.agent.workload.chain_reader import AUDIT_SHARE
+from faults.agent.workload.key_read_back import MANY_KEYS_S, OPTIONAL_S, lookups_s
 from faults.agent.workload.keys import key_text
 from faults.agent.workload.number_ranges import format_ranges
 from faults.fault import Pool
@@ -470,9 +471,10 @@ class WorkloadController:
             requests = WorkloadRequests(self._live.driver, self._folder)
             streams = [requests.read_back_request(load, name) for name in workload.readers]
             optional = self._unacknowledged(workload) if load.find.counts else _undecided(workload)
+            last_round_s = max(within_s, MANY_KEYS_S, lookups_s(sum(self._sent[load.name].values())))
             reply = self._request(
                 "seek",
-                within_s=within_s + max(within_s, MANY_KEYS_S) + (OPTIONAL_S if optional else 0.0),
+                within_s=within_s + last_round_s + (OPTIONAL_S if optional else 0.0),
                 load=load.name,
                 streams=streams,
                 of=acked_by_stream,
@@ -504,9 +506,8 @@ class WorkloadController:
         for load_id in workload.ids:
             search_s = max(MIN_AUDIT_S, deadline - self._live.clock.now())
             # ``within`` limits the agents' search, and ``within_s`` the wait for their reply.
-            reply = self._request(
-                "seek", within_s=2 * search_s + DRAIN_S, load=load_id, of=acked_by_stream, within=search_s
-            )
+            wait_s = 2 * search_s + DRAIN_S + AUDIT_SHARE * self._live.clock.now()
+            reply = self._request("seek", within_s=wait_s, load=load_id, of=acked_by_stream, within=search_s)
             results |= reply["nodes"]
         return results
 

@@ -33,6 +33,8 @@ _SLICE_S = 0.002
 """The longest time for which parsing a block may delay the requests that are due."""
 _AUDIT_S = 10.0
 """The audit may take this long after the deadline, or as long as the wait before it."""
+AUDIT_SHARE = 0.5
+"""On a long chain, it may instead take this fraction of the time for which the reader has followed it."""
 _AUDIT_PAUSE_S = 5.0
 _RETRIES, _RETRY_S = 3, 0.2
 _PROBE_DISTANCES = (2, 3, 4, 5, 6, 7, 8, 12, 16, 24, 32, 64, 128)
@@ -128,6 +130,7 @@ class ChainReader:
         """The keys that the final re-read of the chain (the audit) must find; None until it is requested."""
         self._deadline = self._give_up_at = self._retry_at = inf
         """When the audit stops waiting for missing keys, when it fails, and when its next pass is due."""
+        self._began_at = monotonic()
         self._audit_attempts = 0
         self._audit: _Audit | None = None
         self._result: bool | str | None = None
@@ -156,7 +159,9 @@ class ChainReader:
         self._workload_ended_at = stopped_at
         self._expected_keys, self._deadline = wanted, monotonic() + within
         # The last pass starts at the deadline, and needs time of its own.
-        self._give_up_at = self._deadline + max(within, _AUDIT_S)
+        self._give_up_at = self._deadline + max(
+            within, _AUDIT_S, AUDIT_SHARE * (monotonic() - self._began_at)
+        )
         # A first pass starts at this time even if keys are still missing.
         self._retry_at = monotonic() + _AUDIT_PAUSE_S
 

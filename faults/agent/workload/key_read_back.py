@@ -26,11 +26,17 @@ _FINAL_ROUND_S = 1.0
 """The last round may take this long, or as long as the wait before it."""
 _PER_KEY_S, MANY_KEYS_S = 0.2, 300.0
 """With many keys, it may instead take the first time for each key, up to the second in total."""
+_LEAST_PER_KEY_S = 0.005
 _GIVE_UP_S = 5.0
 """The last round ends early if the node gives no definite response for this long."""
 _TOO_LATE = "not all keys could be read back in time"
 _MAX_IN_FLIGHT = 16
 _PAUSE_S = 0.3
+
+
+def lookups_s(keys: int) -> float:
+    """Return the time allowed for the last round. Only the keys of a very long run need over five minutes."""
+    return min(_PER_KEY_S * keys, max(MANY_KEYS_S, _LEAST_PER_KEY_S * keys))
 
 
 class KeyReadBack:
@@ -60,8 +66,8 @@ class KeyReadBack:
         The caller sets ``transport``, and then calls ``advance``.
         """
         self._loop, self._found_keys, self._deadline, self._timeout = loop, finds, until, timeout
-        lookups_s = _PER_KEY_S * sum(len(numbers) for ranges in of.values() for numbers in ranges)
-        self._hard_deadline = until + max(_FINAL_ROUND_S, until - monotonic(), min(lookups_s, MANY_KEYS_S))
+        keys = sum(len(numbers) for ranges in of.values() for numbers in ranges)
+        self._hard_deadline = until + max(_FINAL_ROUND_S, until - monotonic(), lookups_s(keys))
         self._done, self.node = done, finds.node
         self._key_prefixes = {stream: stream_prefix(prefix, stream) for stream in (*of, *optional)}
         self._remaining, self._optional = _keys(of), optional

@@ -88,6 +88,19 @@ def test_inclusion_time_excludes_the_wait_for_confirmations(audited):
     assert audited(healthy, behind=6)[2] == {"0": (2.5, 3.5), "1": (20.5, 21.5)}
 
 
+@pytest.mark.parametrize(("followed_s", "has_given_up"), [(10, True), (1800, False)])
+def test_the_audit_of_a_long_run_gets_more_time(monkeypatch, followed_s, has_given_up):
+    chain = Chain(healthy, int)
+    monkeypatch.setattr(chain_reader, "monotonic", lambda: chain.now)
+    reader = chain_reader.ChainReader(
+        chain, chain, KeyFinder("st0"), {"node": "n1", "port": 1, "path": "/$height"}, 5.0
+    )
+    chain.now += followed_s
+    reader.audit({0: [range(2)]}, 10.0)
+    chain.now += 60
+    assert (reader.result() is not None) == has_given_up
+
+
 def test_a_key_that_a_reorg_dropped_is_not_found(audited):
     result, audit, times = audited(lambda t, height: [] if t > 25 and height == 3 else healthy(t, height))
     assert (result, audit["of"], list(times)) == (True, {"0": "1"}, ["1"])

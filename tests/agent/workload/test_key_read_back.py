@@ -86,6 +86,10 @@ def test_failed_lookup_of_an_acknowledged_key_leaves_the_read_back_incomplete(re
     assert read_back(lambda number, t: UNKNOWN if number == 1 else ACKED).result == "why"
 
 
+def test_the_keys_of_a_run_of_hours_get_more_than_five_minutes():
+    assert key_read_back.lookups_s(10**4) == key_read_back.MANY_KEYS_S < key_read_back.lookups_s(10**6)
+
+
 def test_a_slow_node_gets_time_for_each_of_many_keys(read_back):
     seen = read_back(lambda number, t: REFUSED if number == 999 else ACKED, latency_s=1.5, acknowledged=1000)
     assert (seen.result, seen.event["missing"]) == (True, {"0": "999"})
