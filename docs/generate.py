@@ -38,6 +38,7 @@ STANDARD_CHECK_TOPICS = {
     "Shared recoveries": "judge.standard.shared_recoveries",
     "Faults during a recovery": "judge.excuses.other_faults",
     "The final stop": "judge.standard.unstopped_versions",
+    "The watch": "scenario.standard.watch",
     "Waivers for some steps": "predicates.standard.step_waivers",
     "Causes of not checked": "judge.standard.omissions",
 }

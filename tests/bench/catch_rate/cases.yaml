@@ -22,10 +22,10 @@ real:
   litecoin-settings: {symptom: '(no_crash|up): ', log: Unable to parse settings file}
   nats-blackout: {symptom: 'crash-all.*: (nothing_lost: .*missing at s1, s2, s3|serves: s1 0%.*s2 0%.*s3 0%)'}
   nats-catchup: {symptom: 'agree: .*behind the highest', log: Expected first catchup entry to be a snapshot}
-  nats-deposed: {symptom: '(isolate|partition|relapse|pause).*: nothing_lost: '}
-  pysyncobj-deposed: {symptom: '(isolate|partition|relapse).*: progress: .*height did not rise'}
+  nats-deposed: {symptom: '(isolate|partition|long|pause).*: nothing_lost: '}
+  pysyncobj-deposed: {symptom: '(isolate|partition|long).*: progress: .*height did not rise'}
   pysyncobj-forgotten-term: {symptom: '(crash|restart).*: (nothing_lost|linearizable): '}
-  pysyncobj-snapshot: {symptom: '(isolate|partition|relapse).*: nothing_lost: .*missing at n1, n2, n3'}
+  pysyncobj-snapshot: {symptom: '(isolate|partition|long).*: nothing_lost: .*missing at n1, n2, n3'}
   zookeeper-log-gap: {symptom: 'nothing_lost: ', log: Use txnlog and committedLog}
   zookeeper-snapshot: {symptom: 'no_crash: ', log: 'No snapshot found, but there are log entries', idle: true}
 
