@@ -6,16 +6,19 @@ observe: cometbft
 setup:
   - {run: [cometbft, testnet, --v, 4, --o, $run/net, --starting-ip-address, $v1.address]}
   - {of: validators, copy: $run/net/node$offset, to: $data}
+  # A validator with a third of the power, rounded down, skips block sync. With a power of 1 each, all four would.
+  - {of: validators, run: [sed, -i, 's/"power": "1"/"power": "10"/', $data/config/genesis.json]}
 nodes:
   group: validators
   names: v
   count: 4
+  stake: 10
   run: [cometbft, node, --home, $data, --proxy_app, kvstore]
   ready: {port: 26657}
 workload: {send: cometbft, rate: 10/s, timeout: 15s}
 # Changes of the validator set, which need --allow-exec. A removed validator continues as a full node.
 operations:
   remove-validator: {command: [python3, ./power.py, $data, 0], timeout: 60s, stake: 0, undo: add-validator}
-  raise-power: {command: [python3, ./power.py, $data, 3], timeout: 60s, stake: 3, undo: add-validator}
-  add-validator: {command: [python3, ./power.py, $data, 1], timeout: 60s, stake: 1}
+  raise-power: {command: [python3, ./power.py, $data, 30], timeout: 60s, stake: 30, undo: add-validator}
+  add-validator: {command: [python3, ./power.py, $data, 10], timeout: 60s, stake: 10}
 skip_if_unsupported: [power-loss]  # the standard gate needs root for it

@@ -38,7 +38,7 @@ def test_shipped_operations_scenarios_change_the_voting_power_that_the_nodes_rep
     live = trial(SCENARIOS / f"{name}.yaml", "--json", "--allow-exec")
     ended = live.end(220)
     assert ended.code == 0, str(ended)
-    assert {str(power) for power in reported_facts(live)["power"]} >= {"0", "1", "3"}
+    assert {str(power) for power in reported_facts(live)["power"]} >= {"0", "10", "30"}
 
 
 @pytest.mark.parametrize(
@@ -158,4 +158,4 @@ def test_every_preset_fact_tracks_changes_in_the_network(trial, tmp_path, monkey
     assert ended.code == 0, str(ended)
     assert changed(live) == promised("cometbft")
     assert reported_facts(live)["version"] >= {"0.38.26", "0.38.99"}
-    assert reported_facts(live)["power"] >= {"0", "1"}
+    assert reported_facts(live)["power"] >= {"0", "10"}
