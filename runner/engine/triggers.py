@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from faults.fields import Targets
 from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
+from runner.engine.completed_starts import CompletedStarts
 from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.interim_read_back import preceded_steps
 from runner.engine.open_outages import with_extended_faults
@@ -80,6 +81,7 @@ class Triggers:
         self._recovered_at: dict[str, float] = {}
         """Step → the time at which its wait for recovery succeeded."""
         self._halt_waits: dict[str, HaltWait] = {}
+        self._starts = CompletedStarts(watch)
         self._notices = WaitNotices()
         self._unread = preceded_steps(watch.scenario)
         self.awaits_read_back = ""
@@ -131,6 +133,7 @@ class Triggers:
         now = self._clock.timeline()
         new_plan = with_ended_stops(plan, self._watch, self._clock.zero or 0.0, now)
         new_plan = with_extended_faults(new_plan, self._watch, now)
+        new_plan = self._starts.with_ended_faults(new_plan, now)
         for step in plan.scenario.timeline:
             is_open = step.name in new_plan.open_steps
             awaits_halts = step.fault.awaits_halts() and any(

@@ -58,7 +58,8 @@ class Occurrence:
     @property
     def starts_processes(self) -> bool:
         """Whether it starts new processes, at once or with its heal."""
-        return self.restarts_at_crash_point or bool(self.claims & {"down", "started", "restarted", "version"})
+        starting = {"down", "started", "restarted", "version", "interrupted_start"}
+        return self.restarts_at_crash_point or bool(self.claims & starting)
 
     @property
     def only_restarts(self) -> bool:

@@ -90,9 +90,10 @@ def severed(state: Mapping[str, Any]) -> Reach:
 
 
 def _possibly_stopped(change: AppliedState) -> set[str]:
-    """Return the nodes that are down or paused, or that a crash point or a failing fsync may stop."""
+    """Return the nodes that are down or paused, or that another fault may stop at any time."""
     rules = change.state.get("syscalls") or {}
-    return {*change.status(), *(node for node in rules if any(rule["do"] != "delay" for rule in rules[node]))}
+    at_risk = (node for node in rules if any(rule["do"] != "delay" for rule in rules[node]))
+    return {*change.status(), *change.state.get("interrupted_starts", ()), *at_risk}
 
 
 def _outvoted(

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from math import inf, nextafter
 
+from faults.interrupt_start import CLAIM as INTERRUPTED_START
 from runner.state.index import JournalIndex
 from runner.state.process_samples import ProcessSample
 from runner.verification.result import TOLERANCE_S
@@ -54,4 +55,6 @@ def _ended(index: JournalIndex, node: str, start: float, end: float) -> bool:
         is_own_exit = event.get("node") == node and event["event"] in ("exited", "down")
         if is_own_exit and start < float(event["t"]) <= latest_report:
             return True
-    return False
+    # A kill that the agent timed itself is reported at once, and its exit may follow late.
+    kills = (one for one in index.storage if one["node"] == node and one["what"] == INTERRUPTED_START)
+    return any(start < one["t"] <= end + EXIT_REPORT_S for one in kills)

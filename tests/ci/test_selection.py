@@ -32,6 +32,7 @@ FAULTS_BY_TRIAL = {
     "system/test_lying_agents.py::test_faults_of_an_honest_agent_on_attached": "pause reset",
     "system/test_churn_and_upgrade.py::test_rolling_upgrade_and_rollback": "upgrade",
     "system/test_overload.py::test_truncated_value_is_a_lost_write": "overload",
+    "system/test_interrupted_starts.py::test_an_interrupted_migration": "interrupt_start",
     "system/test_participants.py": "isolate",
     "system/test_storage_faults.py::test_storage_fault_is": "backup crash_point damage fsync power_loss",
 }

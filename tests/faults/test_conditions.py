@@ -9,6 +9,7 @@ from faults.conditions.clocks import ClockCondition
 from faults.conditions.condition import OnNodes, kinds, link_condition_kinds, node_condition_kinds
 from faults.conditions.cuts import LinkCut
 from faults.conditions.dns import DnsFailure
+from faults.conditions.interrupted_starts import InterruptedStarts
 from faults.conditions.limits import ResourceLimits
 from faults.conditions.links import LinkCondition
 from faults.conditions.ports import PortCut
@@ -30,6 +31,7 @@ SAMPLES = (
     ResourceLimits(cpu=0.2, disk_full=True),
     DnsFailure(frozenset({"b.example", "a.example"})),
     Version("v2"),
+    InterruptedStarts(is_active=True),
     PortCut.of([26657, "p2p"]),
     Rejection(("p2p",)),
     SyscallRules(frozenset({SyscallRule("kill", nth=2)})),
@@ -68,6 +70,7 @@ def test_journal_format_of_all_condition_kinds_is_unchanged():
         '"clocks": {"n1": {"offset_s": 5.0, "drifts": [[1.0, 100.0]], "strobes": [[2.0, 0.5, 1.0]], '
         '"frozen_since": 9.0}}, "limits": {"n1": {"cpu": 0.2, "disk_full": true}}, '
         '"dns": {"n1": ["a.example", "b.example"]}, "versions": {"n1": "v2"}, '
+        '"interrupted_starts": {"n1": true}, '
         '"port_cuts": {"blocks": [["n1"], ["n2"]], "cut": [[0, 1, ["p2p", 26657]]]}, '
         '"rejects": {"blocks": [["n1"], ["n2"]], "cut": [[0, 1, {"ports": ["p2p"]}]]}, '
         '"syscalls": {"n1": [{"do": "kill", "call": "fsync", "files": "*", "nth": 2, "delay_s": 0.0, '

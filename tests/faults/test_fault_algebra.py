@@ -32,6 +32,7 @@ WRITTEN = [
     ("kill", {"pick": "minority", "signal": "term"}),
     ("kill", {"of": "n1", "wipe": True}),
     ("power_loss", {"pick": 3}),
+    ("interrupt_start", {"pick": 2}),
     ("crash_point", {"pick": 3, "nth": 2, "then": "power_loss"}),
     ("fsync", {"pick": 3, "delay": "20ms"}),
     ("backup", "n1"),

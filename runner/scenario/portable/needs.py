@@ -50,8 +50,12 @@ def _versions(traits: Traits) -> str:
     return "" if traits.versioned else "no running group declares 'versions'"
 
 
+def _no_halt(traits: Traits) -> str:
+    return "all nodes change their version at the halt" if traits.halt else ""
+
+
 def _mixed_versions(traits: Traits) -> str:
-    return "all nodes change their version at the halt" if traits.halt else _versions(traits)
+    return _no_halt(traits) or _versions(traits)
 
 
 def _local(traits: Traits) -> str:
@@ -110,6 +114,7 @@ WHY_UNMET: Mapping[Need, Callable[[Traits], str]] = {
     "leader": _leader,
     "versions": _versions,
     "mixed_versions": _mixed_versions,
+    "no_halt": _no_halt,
     "local": _local,
     "data": _data,
     "fsync": _fsync,

@@ -31,6 +31,12 @@ def with_measure_of(step: RawStep, left_out: Mapping[str, Any]) -> RawStep:
     return {**step, MEASURE: left_out[MEASURE]} if MEASURE in left_out and MEASURE not in step else step
 
 
+def starts_with_step(step: Mapping[str, Any]) -> bool:
+    """Return whether a step's ``at`` is only the name of another step."""
+    at = step.get("at")
+    return isinstance(at, str) and at[:1].isalpha() and " " not in at
+
+
 def is_last_version(step: Mapping[str, Any]) -> bool:
     """Return whether a step upgrades each group to its last version."""
     return kind_of(step) == UPGRADE and fault_of(step).get("to") == LAST_VERSION

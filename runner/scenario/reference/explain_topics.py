@@ -279,6 +279,7 @@ FAULTS: Mapping[str, str] = {
     "dns": "{at: 10s, for: 20s, dns: {of: [n1, n2], fail: [api.example.com]}}",
     "eclipse": "{at: 10s, for: 60s, eclipse: {of: n7, peers: [n1, n2]}}",
     "fsync": "{at: 10s, for: 20s, fsync: {of: n1, delay: 200ms}}",
+    "interrupt_start": "{at: 10s, for: 60s, interrupt_start: n1}",
     "isolate": "{at: 10s, for: 20s, isolate: {pick: 1}}",
     "kill": "{at: 10s, for: 20s, kill: {pick: minority}}",
     "link": "{at: 10s, for: 20s, link: {of: n1, delay: 100ms, jitter: 10ms, loss: 2%}}",

@@ -7,7 +7,7 @@ never has to start a chain from its genesis.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -27,6 +27,9 @@ from runner.scenario.standard.conditions import has_peers
 
 _MIRRORED = {"compare-swapped": "compare-halves"}
 """A standard scenario → the one with the same faults, whose ``skip`` also applies to it."""
+KILL, INTERRUPT_START = "kill", "interrupt_start"
+_KILLING = ("crash-f", "crash-f-plus-one", "crash-all", "mixed-crash", "resync")
+"""The standard scenarios whose subject includes SIGKILL."""
 
 
 def candidate_of(traits: Traits) -> Candidate:
@@ -47,6 +50,8 @@ def on_candidate(series: Series, content: Mapping[str, Any], traits: Traits) -> 
     written = comparing_steps.without_unfit_baselines(content["timeline"], traits, notes)
     has_upgrade, design = UPGRADE in written[0], comparing_steps.design_of(written)
     is_mixed = design == "halves" or (has_upgrade and as_list(written[0].get("role")) == ["alternate"])
+    if not any(kind_of(step) == KILL for step in written):
+        _refuse_if_kills_are_skipped(written, traits)
     if design:
         steps = comparing_steps.adapted(written, traits, _skips(traits), notes)
     else:
@@ -62,7 +67,7 @@ def on_candidate(series: Series, content: Mapping[str, Any], traits: Traits) -> 
     if traits.versioned and not traits.halt:
         timelines["previous"] = [_on_previous(step, traits) for step in timeline]
     overrides = {**fitted.overrides, **dict(_defaults(traits))}
-    related = comparing_steps.related_steps(timeline) if design else {}
+    related = comparing_steps.related_steps(timeline) if design else _related_steps(timeline)
     if waivers := widened_waivers(traits.raw_network.get("waive", []), timeline, written, related):
         overrides["network", "waive"] = waivers
     sets = {".".join(map(str, loc)): json.dumps(one, ensure_ascii=False) for loc, one in overrides.items()}
@@ -84,6 +89,18 @@ def _refuse_if_skipped(name: str, traits: Traits) -> None:
     for protocol in protocols_of(traits.network.observe, traits.network.groups).values():
         if name in protocol.skip:
             raise Unsupported(protocol.skip[name])
+
+
+def _refuse_if_kills_are_skipped(written: Sequence[RawStep], traits: Traits) -> None:
+    """Interrupt no start in a network that skips every other kill that it could meet."""
+    possible = _KILLING if has_peers(traits.network) else ("crash-all",)
+    if any(INTERRUPT_START in step for step in written) and _skips(traits).issuperset(possible):
+        raise Unsupported("the network skips every scenario that kills a node")
+
+
+def _related_steps(steps: Sequence[RawStep]) -> dict[str, Collection[str]]:
+    """Let a waiver for kills cover the interrupted starts, which are kills too."""
+    return {step["name"]: (KILL, "crash") for step in steps if "name" in step and INTERRUPT_START in step}
 
 
 def _defaults(traits: Traits) -> Iterator[tuple[Loc, Any]]:

@@ -43,9 +43,10 @@ def widened_waivers(
 
 
 def _is_sequel(step: RawStep) -> bool:
-    """Return whether a step is ``STEP-others``, and spares the targets of ``STEP``."""
+    """Return whether a step is ``STEP-again``, or is ``STEP-others`` and spares the targets of ``STEP``."""
     spared = (str(name).partition(".")[0] for name in as_list(fault_of(step).get("but", [])))
-    return any(written_name(step) == f"{name}-others" for name in spared)
+    own = written_name(step)
+    return "again" in own.split("-")[1:] or any(own == f"{name}-others" for name in spared)
 
 
 def _origin(name: str, roots: Collection[str]) -> str:
