@@ -11,7 +11,7 @@ from faults.fault import Fault, Hit
 from faults.fields import NAME, Targets
 from faults.model import NetworkModel
 
-LAST_VERSION = "last version"
+FIRST_VERSION, LAST_VERSION = "first version", "last version"
 
 
 class Upgrade(Fault, Targets, kind="upgrade", stays=True):
@@ -27,10 +27,11 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     ``{when: {log: 'NEEDED at height: 24'}, within: 2m, upgrade: {to: v2, upon: halt}}``.
     """
 
-    to: Annotated[str, Field(pattern=f"^(?:{NAME}|{LAST_VERSION})$")]
+    to: Annotated[str, Field(pattern=f"^(?:{NAME}|{FIRST_VERSION}|{LAST_VERSION})$")]
     """Name of the version to run, from the group's ``versions``. With ``last version``, each group that has
     ``versions`` gets its last one, in a step for each name; ``of`` may then name only nodes and groups. If
-    the network has a planned ``halt``, that replaces the step's start time and ``roll``.
+    the network has a planned ``halt``, that replaces the step's start time and ``roll``. ``first version``
+    rolls the upgraded targets back to the version that they began with, which needs no name.
     """
     upon: Literal["halt", "exit"] | None = None
     """Checks the step's ``when`` on each target separately. With ``halt``, a target is upgraded as soon as it
@@ -48,8 +49,8 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     """
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
-        """Set the targets' version."""
-        return model.with_version(hit.targets(), self.to)
+        """Set the targets' version. A rollback only takes the place of the earlier upgrades."""
+        return model if self.to == FIRST_VERSION else model.with_version(hit.targets(), self.to)
 
     def stops_gracefully(self) -> bool:
         """Return True: the old version gets a signal that it can handle."""

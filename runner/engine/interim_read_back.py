@@ -1,6 +1,7 @@
 """Reads the writes back between two steps, to show which step lost or duplicated one.
 
-Only a waiver of some steps needs that. The result dates damage; the final read-back decides what is damaged.
+A waiver of some steps needs that, and so does a rollback. The result dates damage; the final read-back
+decides what is damaged.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ from runner.records.events.workloads import InterimReadBackEvent
 from runner.records.events.writing import emit
 from runner.scenario.checks.waivers import dated_waivers
 from runner.scenario.model import Scenario
+from runner.scenario.timeline.rollbacks import final_rollback
 from runner.workload.bitset import Bitset, parse_ranges
 
 ROUNDS = 3
@@ -26,9 +28,10 @@ Writes = dict[str, Bitset]
 
 
 def preceded_steps(scenario: Scenario) -> set[str]:
-    """Return the steps that wait for a recovery next to a step that waives a check on the read-back."""
+    """Return the steps that wait for a recovery next to a rollback, or to a waiver of the read-back."""
     checks = ("nothing_lost", "nothing_twice")
     waived = {step for check in checks for one in dated_waivers(scenario, check) for step in one.steps}
+    waived.add(final_rollback(scenario))
     groups: list[list[str]] = []
     for step in scenario.timeline:
         if step.after_recovery or not groups:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Final, Literal
 
 Design = Literal["periods", "halves", "rate", "size"]
 """How a trial gave both versions the same conditions: in adjacent periods, side by side, or in overloads
 that raise the rate or the size of writes."""
-Kind = Literal["pace", "service", "cost", "leak", "peers", "answers", "errors", "metrics"]
+Kind = Literal["pace", "service", "cost", "leak", "peers", "answers", "errors", "metrics", "rollback"]
 Status = Literal["different", "suspected", "accepted", "listed", "same", "not compared"]
 """``different`` refuses a release, and ``suspected`` needs another trial. The others prevent no launch."""
 
@@ -64,6 +64,8 @@ MEASURES: Mapping[str, Measure] = {
 """By the name that a waiver gives. More is worse, except in a capacity."""
 ANSWER, ERROR_LINE, METRIC = "answer", "error_line", "metric"
 """The measures of a ``Change``."""
+ROLLBACK: Final = "rollback"
+"""The measure and kind of a failure of the previous version on the candidate's data."""
 
 
 @dataclass(frozen=True)

@@ -34,6 +34,8 @@ def version_claim(index: JournalIndex, occurrence: Occurrence, interval: Interva
 
     # Find the nodes that were started with the requested version.
     versions = _requested_versions(index, nodes, start)
+    if not versions and (earlier := _replaced_versions(index, nodes, start)):
+        return _return_to_first_version(index, earlier, start)
     down = [node for node in nodes if _is_down(index, node, start, end)]
     running_since = {
         node: _running_version_since(index, node, versions[node], start, end)
@@ -85,6 +87,22 @@ def _requested_versions(index: JournalIndex, nodes: list[str], start: float) -> 
     change = index.model_timeline.near(start)
     state = change.state if change is not None else index.model_timeline.state(start + TOLERANCE_S)
     return {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
+
+
+def _replaced_versions(index: JournalIndex, nodes: list[str], start: float) -> dict[str, str]:
+    """Return the versions to which earlier steps had upgraded these nodes."""
+    change = index.model_timeline.near(start)
+    state = index.model_timeline.state(change.at - 1e-6) if change else {}
+    return {node: str(version) for node, version in state.get("versions", {}).items() if node in nodes}
+
+
+def _return_to_first_version(index: JournalIndex, earlier: dict[str, str], start: float) -> ClaimResult:
+    """Verify a step that only ends the ``earlier`` upgrades of its targets."""
+    is_back, back_at, problem = _verify_rollback(index, list(earlier), earlier, start, start)
+    expected = "the first version"
+    seen = problem or f"{names(list(earlier), 6)}: started as {expected}"
+    evidence = Evidence("programs", expected, seen, back_at, is_back)
+    return ClaimResult(is_back, healed=None, effective_at=back_at, evidence=(evidence,), why=problem)
 
 
 def _upgrade_evidence(

@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.core]
 
 def test_a_refusal_is_repeated_once_on_the_previous_version(tmp_path):
     nodes = {"count": 4, "use": "devnet", "layer": "300ms", "versions": {"v2": {"bugs": "loses-its-disk"}}}
-    earlier = ["compare-periods", "compare-halves", "pause-any-node", "relapse"]
+    earlier = ["compare-periods", "compare-halves", "rollback", "pause-any-node", "relapse"]
     skip = dict.fromkeys([*earlier, "partition-halves", "partition-thirds", "crash-f-plus-one"], "slow")
     (network := tmp_path / "network.yaml").write_text(
         json.dumps({"driver": "local", "nodes": nodes, "skip": skip})

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any, get_args
 
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
-from runner.campaigns.trials import previous_failures
+from runner.campaigns.trials import previous_failures, rollbacks
 from runner.campaigns.trials.never_rule import examine, stored_scenario
 from runner.campaigns.trials.rejudging import Judgement
 from runner.campaigns.trials.symptoms import damage_in, failures_in, is_idle
@@ -100,7 +100,13 @@ def read_result(
         with suppress(OSError, ValueError):
             if previous_failures.steps_on_previous(stored_scenario(read_bytes(directory.scenario))):
                 result = previous_failures.without_blame(result)
-    if verdict.verdict != "inconclusive":
+    if rollbacks.may_have_rolled_back(result, verdict):
+        with suppress(OSError, ValueError, JournalError):
+            scenario_as_judged = (
+                judgement.scenario if judgement else stored_scenario(read_bytes(directory.scenario))
+            )
+            result = rollbacks.with_rollback(result, verdict, scenario_as_judged, Reader(directory.journal))
+    if verdict.verdict != "inconclusive" or result.held:
         return result
     # An inconclusive trial may hide a crash or a violation, so inspect its journal.
     inspection = _Inspection(directory)

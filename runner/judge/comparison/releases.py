@@ -30,7 +30,7 @@ def release_names(trial: ComparedTrial, programs: Sequence[ProgramsEvent]) -> tu
         ]
         for group in groups
     ]
-    reported = [{(own[0][1], own[-1][1]) for own in nodes if own} for nodes in reports]
+    reported = [{_before_and_after(own) for own in nodes if own} for nodes in reports]
     if all(len(pairs) == 1 for pairs in reported):
         old, new = zip(*(pair for pairs in reported for pair in pairs), strict=True)
         if all(
@@ -49,6 +49,12 @@ def release_names(trial: ComparedTrial, programs: Sequence[ProgramsEvent]) -> tu
     digest = hashlib.sha256(repr((sorted(hashes), commands)).encode()).hexdigest()[:8]
     previous = _joined([group.version or "previous" for group in groups])
     return f"{previous}@{digest}", _joined([[*group.versions][-1] for group in groups])
+
+
+def _before_and_after(reports: Sequence[tuple[float, str]]) -> tuple[str, str]:
+    """Return the versions that a node reported around its upgrade, even if it was rolled back later."""
+    first = reports[0][1]
+    return first, next((version for _, version in reversed(reports) if version != first), first)
 
 
 def _joined(names: Sequence[str]) -> str:

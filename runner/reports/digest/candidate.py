@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from runner.records.comparison import ROLLBACK
+from runner.reports.digest.comparisons import failed_rollbacks
 from runner.reports.digest.model import Item, Mark, Record
 
 _BEYOND_THE_GATE = ("Byzantine nodes", "full or failing disks", "long runs")
@@ -38,7 +40,8 @@ def skip_items(gate: Record) -> Iterator[Item]:
 
 def passed_items(gate: Record) -> Iterator[Item]:
     """List the scenarios that held without damage, by the versions that ran in them."""
-    candidate, failed = gate["candidate"], {one["series"] for one in gate["trials"] if one.get("damaged")}
+    candidate, one_way = gate["candidate"], failed_rollbacks(gate)
+    failed = {one["series"] for one in gate["trials"] if one.get("damaged") or one["run"] in one_way}
     name, previous = " and ".join(dict.fromkeys(candidate["versions"].values())), _previous(candidate)
     subjects = {
         "candidate": f"version {name}, on data from {previous}" if name else "the only version",
@@ -59,9 +62,10 @@ def untried_items(gate: Record) -> Iterator[Item]:
         by_reason.setdefault(one["reason"], []).append(one["scenario"])
     parts = [f"{', '.join(names)} ({reason})" for reason, names in by_reason.items()]
     if (gate["gate"], gate["answer"]) == ("standard", "launch"):
-        with_versions = (
-            ("a downgrade", "a new chain on the candidate") if gate["candidate"]["versions"] else ()
-        )
+        named = [one["measure"] for one in gate.get("comparisons", ())]
+        named += [one["scenario"] for one in gate.get("left_out", ())]
+        with_versions = ["a downgrade"] * (ROLLBACK not in named) + ["a new chain on the candidate"]
+        with_versions *= bool(gate["candidate"]["versions"])
         parts.append(", ".join((*with_versions, *_BEYOND_THE_GATE)))
     if parts:
         yield Item(Mark.SKIPPED, f"never tried: {'; '.join(parts)}")

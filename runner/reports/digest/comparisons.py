@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from faults.name_lists import abbreviate
-from runner.records.comparison import FACTOR, MEASURES
+from runner.records.comparison import FACTOR, MEASURES, ROLLBACK
 from runner.records.difference_waivers import ACCEPT, DifferenceWaiver
 from runner.records.pasted_lines import ListPlace
 from runner.reports.digest.model import Item, Mark, Record
@@ -20,9 +20,16 @@ _NARROW = 0.1
 
 
 def subject(gate: Record) -> str:
-    """Name both versions; empty if no trial compared them."""
+    """Name both versions, and say if a rollback fails; empty if no trial compared them."""
     compared = gate.get("compared", {})
-    return f"{compared['candidate']} against {compared['previous']}" if compared.get("previous") else ""
+    versions = f"{compared['candidate']} against {compared['previous']}" if compared.get("previous") else ""
+    return versions + ", with no way back" * bool(failed_rollbacks(gate))
+
+
+def failed_rollbacks(gate: Record) -> list[str]:
+    """Return the runs in which the previous version failed on the candidate's data."""
+    own = (one for one in gate.get("comparisons", ()) if one["measure"] == ROLLBACK)
+    return [run for one in own if one["status"] != "same" for run in one["trials"]]
 
 
 def label(one: Record) -> str:

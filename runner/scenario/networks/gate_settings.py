@@ -9,7 +9,7 @@ from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 
 from faults.fields import DurationField, NamesField, Values, as_list, problem
 from runner.networks.protocol import Skips
-from runner.records.comparison import ANSWER, ERROR_LINE, MEASURES
+from runner.records.comparison import ANSWER, ERROR_LINE, MEASURES, ROLLBACK
 from runner.records.difference_waivers import parse_limit
 from runner.scenario.checks.predicates import read_condition
 from runner.scenario.document.parameters import with_verbatim_scalars
@@ -19,7 +19,7 @@ from runner.scenario.model import INVALID_CONDITION, Network, ThatField
 from runner.scenario.networks.versions import check_halt_condition
 from runner.scenario.problems import nearest_or_all
 
-_DIFFERENCES = (*MEASURES, ANSWER, ERROR_LINE)
+_DIFFERENCES = (*MEASURES, ANSWER, ERROR_LINE, ROLLBACK)
 
 
 class PlannedHalt(Values):
@@ -41,7 +41,7 @@ class AcceptedDifference(Values):
     """
 
     difference: Annotated[str, Field(json_schema_extra={"enum": list(_DIFFERENCES)})]
-    """What differs: a measure such as ``cpu``, an ``answer`` or an ``error_line``."""
+    """What differs: a measure such as ``cpu``, an ``answer``, an ``error_line`` or the ``rollback``."""
     previous: Annotated[str, Field(pattern=r"\S"), WithJsonSchema({"type": ["string", "number"]})]
     """Previous version, as the decision names it. The waiver accepts nothing against another version."""
     reason: Annotated[str, Field(pattern=r"\S")]
@@ -76,7 +76,9 @@ class AcceptedDifference(Values):
             raise problem("fields", "only an 'answer' has fields: remove 'fields'")
         if measure is None and self.up_to:
             raise problem("up_to", "'{name}' has no size: remove 'up_to'", name=name)
-        if measure is None and not self.of:
+        if name == ROLLBACK and self.of:
+            raise problem("of", "a rollback concerns the whole network: remove 'of'")
+        if name in (ANSWER, ERROR_LINE) and not self.of:
             subject = "read call" if name == ANSWER else "line"
             raise ValueError(f"'{name}' needs 'of': name the {subject} as the decision does")
         if measure and parse_limit(self.up_to, measure) is None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from faults.fields import Targets, has_selector
-from faults.upgrade import Upgrade
+from faults.upgrade import FIRST_VERSION, Upgrade
 from runner.networks.description import Version
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import All, Group, Named, Not, That
@@ -66,7 +66,7 @@ def check_upgrades(parsed_steps: Sequence[ParsedStep], groups: Sequence[Group], 
             _check_planned_halt(parsed, context)
         if not other_versions:
             hint = ": no group of nodes has 'versions'"
-        elif fault.to in known_versions:
+        elif fault.to in (*known_versions, FIRST_VERSION):
             continue
         else:
             hint = available(list(known_versions))

@@ -8,7 +8,7 @@ from decimal import ROUND_CEILING, Context, Decimal
 from math import inf
 from typing import Literal
 
-from runner.records.comparison import MEASURES, Comparison
+from runner.records.comparison import MEASURES, ROLLBACK, Comparison
 from runner.records.difference_waivers import RATIO, DifferenceWaiver, parse_limit, unit_of
 
 HEADROOM = 1.25
@@ -74,7 +74,8 @@ def why_unused(
         return UnusedWaiver(waiver, "too_small", f"{waiver.up_to} is too small; raise it to {needed}")
     if found:
         return UnusedWaiver(waiver, "other_fields", "it does not name all the fields that changed")
-    if not (previous and is_complete) or {one.status for one in own} == {"not compared"}:
+    is_untried = waiver.difference == ROLLBACK and not own
+    if is_untried or not (previous and is_complete) or {one.status for one in own} == {"not compared"}:
         return UnusedWaiver(waiver, "not_compared", "this was not compared")
     return UnusedWaiver(waiver, "no_difference", "there is no such difference")
 

@@ -13,6 +13,7 @@ from runner.campaigns.gate.comparison import acceptance
 from runner.campaigns.gate.comparison.acceptance import UnusedWaiver
 from runner.campaigns.gate.comparison.confirmation import Progress, confirmations
 from runner.campaigns.gate.comparison.pooling import pool
+from runner.campaigns.gate.comparison.rollback import pool_rollbacks, rollback_trials
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Gate, Result, Series
@@ -63,8 +64,12 @@ def differences_of(gate: Gate, results: Sequence[Result], left_out: Mapping[str,
     comparing = [one for one in gate.series if one.compares and one.name not in left_out]
     progress = [Progress.of(gate, one, results) for one in comparing]
     trials = [(one.run, one.comparison) for own in progress for one in own.trials if one.comparison]
-    previous = list(dict.fromkeys(trial.previous for _, trial in trials))
+    rollbacks = rollback_trials(results)
+    named = [trial for _, trial in (*trials, *rollbacks)]
+    previous = list(dict.fromkeys(trial.previous for trial in named))
     found = [*pool(trials), *_without_periods(comparing, left_out)] if trials else []
+    problem = _why_nothing_was_compared(gate, comparing, found, left_out)
+    found += pool_rollbacks(rollbacks)
     pooled = [(one, acceptance.accepting(one, gate.accept, previous)) for one in found]
     suspicions = [one for one, waivers in pooled if one.status == "suspected" and not waivers]
     further = confirmations(progress, suspicions)
@@ -82,7 +87,7 @@ def differences_of(gate: Gate, results: Sequence[Result], left_out: Mapping[str,
     used = {waiver for _, waivers in pooled for waiver in waivers}
     return Differences(
         previous="".join(previous[:1]),
-        candidate=trials[0][1].candidate if trials else "",
+        candidate=named[0].candidate if named else "",
         comparisons=tuple(with_waiver(*pair) for pair in pooled),
         unused=tuple(
             acceptance.why_unused(waiver, found, previous, is_complete=not missing)
@@ -92,7 +97,7 @@ def differences_of(gate: Gate, results: Sequence[Result], left_out: Mapping[str,
         wanted={one.series.name: _wanted(one, further.series) for one in progress},
         confirming=further.series,
         missing=tuple(missing),
-        problem=_why_nothing_was_compared(gate, comparing, found, left_out),
+        problem=problem,
     )
 
 
@@ -150,6 +155,6 @@ def rule(differences: Differences) -> Rule:
         failures,
         gaps,
         support=[] if differences.problem else [f"{wording.subject(data)}: no difference refuses"],
-        applies=bool(gaps or not differences.problem),
+        applies=bool(failures or gaps or not differences.problem),
         caveats=[item.text for item in wording.other_items(data)],
     )
