@@ -6,6 +6,7 @@ scenarios:  # those that refuse most often come first
   - {file: compare-periods.yaml, optional: true}
   - {file: compare-halves.yaml, optional: true}
   - {file: compare-swapped.yaml, optional: true, times: 0}  # only confirms a difference
+  - {file: rollback.yaml, optional: true}
   - {file: pause-leader.yaml, optional: true}
   - {file: pause-any-node.yaml, optional: true, instead: true}
   - {file: long.yaml, optional: true, formerly: relapse}
@@ -19,7 +20,8 @@ scenarios:  # those that refuse most often come first
   - {file: isolate-leader.yaml, optional: true, trial: minorities}
   - {file: partition-f.yaml, optional: true, trial: minorities}
   - {file: clock-skew.yaml, optional: true}
-  - {file: crash-f.yaml, optional: true}
+  - {file: interrupted-migration.yaml, optional: true, trial: crashes}
+  - {file: crash-f.yaml, optional: true, trial: crashes}
   - {file: replace-containers.yaml, optional: true}
   - {file: resync.yaml, optional: true}
   - {file: mixed-crash.yaml, optional: true, trial: mixed}

@@ -23,6 +23,7 @@ _FSCONFIG, _FSPICK = 431, 433
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
 _MFD_CLOEXEC = 1
 _IN_MODIFY = 2
+_IN_MOVED_TO, _IN_CREATE, _IN_DELETE = 0x80, 0x100, 0x200
 _SO_ATTACH_FILTER = 26
 _TMPFS_MAGIC, _RAMFS_MAGIC = 0x01021994, 0x858458F6
 _AT_FDCWD, _FSPICK_CLOEXEC, _RECONFIGURE = -100, 1, 7
@@ -94,6 +95,12 @@ def inotify_watch_writes(inotify: int, path: str) -> int:
     watch: int = _libc.inotify_add_watch(inotify, os.fsencode(path), _IN_MODIFY)
     _check(watch, f"inotify_add_watch {path}")
     return watch
+
+
+def inotify_watch_changes(inotify: int, folder: str) -> None:
+    """Watch a folder for entries that are written, created, renamed or deleted."""
+    mask = _IN_MODIFY | _IN_MOVED_TO | _IN_CREATE | _IN_DELETE
+    _check(_libc.inotify_add_watch(inotify, os.fsencode(folder), mask), f"inotify_add_watch {folder}")
 
 
 def inotify_remove(inotify: int, watch: int) -> None:

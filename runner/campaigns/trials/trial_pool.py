@@ -18,6 +18,7 @@ from runner.campaigns.model import GateTrial, Reset
 from runner.campaigns.trials import network_reset, trial_records
 from runner.campaigns.trials.disk_space import remove_data
 from runner.campaigns.trials.history import Entry, History, read_entry, read_history
+from runner.campaigns.trials.rollbacks import has_failed_rollback
 from runner.campaigns.trials.sources import WAIVERS_CHANGED, Sources, first_sources
 from runner.campaigns.trials.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit
 from runner.campaigns.trials.trial_records import TRIALS, Attempt, TrialExit
@@ -228,7 +229,8 @@ class TrialPool:
             # must have left nodes missing.
             is_rejected_after_reset = code == BAD_INPUT and attempt.after_reset
             nodes_missing = is_rejected_after_reset and not edited and self._has_run(attempt.trial.series)
-            outcome = "violated" if ended.is_violated and not result.has_previous_failed else result.outcome
+            blames_previous = result.has_previous_failed or has_failed_rollback(result)
+            outcome = "violated" if ended.is_violated and not blames_previous else result.outcome
             starved_among = 0
             if auto := self.processes.auto:
                 exited = replace(result, outcome=outcome, exit_code=code)

@@ -18,6 +18,7 @@ Need = Literal[
     "leader",
     "versions",
     "mixed_versions",
+    "no_halt",
     "local",
     "data",
     "fsync",
@@ -55,7 +56,7 @@ class PortableFields(Values):
     creates the nodes, and knows their data folders. ``fsync``: the nodes are not all of the built-in network,
     which never calls it. ``containers``: Seatrial deploys containers or pods. ``removal``: an operation
     removes a validator and has an ``undo``. ``epoch``: ``units`` has an epoch of at most 10 minutes or one
-    deadline.
+    deadline. ``no_halt``: the network has no planned ``halt``.
     """
     setup: list[Setup] | None = None
     """Set-up steps that run after those of the network. Their paths are relative to the network's file."""
@@ -101,7 +102,8 @@ class PortableStepFields(Values):
     """Repeats the step for each group that runs from the start and is no helper. ``changed group`` takes only
     those with ``versions``, if there are any. ``role`` and the default targets refer to that group; a group
     without the role is left out, with a note. Adjacent steps with the same ``each`` are repeated together.
-    Only the first repetition keeps its start time and its names, and the others add the group's name.
+    Only the first repetition keeps its names, and the others add the group's name. They also lose their
+    start time, unless that is a step's name.
     ``$group`` in a name places it there in all of them. In waivers, and in the ``of`` and ``but`` of later
     steps, the written name stands for all repetitions.
     """

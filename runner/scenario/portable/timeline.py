@@ -23,6 +23,7 @@ from runner.scenario.portable.raw_steps import (
     is_any_removal,
     is_last_version,
     kind_of,
+    starts_with_step,
     with_measure_of,
 )
 from runner.scenario.portable.roles import first_role
@@ -148,7 +149,7 @@ def _repetition(block: Sequence[RawStep], group: str, *, is_first: bool) -> list
             step["name"] = names[written_name(step)]
         if isinstance(step.get("at"), str):
             step["at"] = " ".join(names.get(word, word) for word in step["at"].split())
-    if not is_first:
+    if not (is_first or starts_with_step(steps[0])):
         steps[0].pop("at", None)
     return steps
 

@@ -23,6 +23,8 @@ pytestmark = pytest.mark.long
 STEPS = {
     "compare-periods": "restart-previous cut-previous upgrade cut-candidate",
     "compare-halves": "upgrade restart-previous reconnects",
+    "rollback": "upgrade rollback",
+    "interrupted-migration": "migration",
     "pause-leader": "pause pause-others pause-candidate",
     "pause-any-node": "",
     "long": "resync outage crash crash-candidate restart pause stall skew slow leave isolation split",
@@ -38,7 +40,8 @@ STEPS = {
     "clock-skew": "skew skew-far",
     "crash-f": "crash crash-others",
     "replace-containers": "",
-    "resync": "resync resync-others resync-more resync-more-others crash",
+    "resync": "resync resync-others resync-more resync-more-others crash resync-again "
+    "resync-again-start resync-again-more resync-again-more-start",
     "mixed-crash": "crash-new crash-old",
     "mixed-partition": "split",
     "upgrade": "upgrade",
