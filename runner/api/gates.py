@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -77,6 +77,7 @@ def gate(
     baseline: File | None = None,
     params: Assignments = None,
     run_all: bool = False,
+    budget: str | None = None,
     allow_same: bool = False,
     sign: File | None = None,
     keep_failed: bool = False,
@@ -88,13 +89,17 @@ def gate(
     Raises InputError or RunError. KeyboardInterrupt propagates after the heal.
 
     Without a ``file``, run the standard gate on ``network``. ``run_all`` is the flag ``--all``, and
-    ``allow_same`` accepts a candidate that is identical to the previous version.
+    ``allow_same`` accepts a candidate that is identical to the previous version. ``budget`` is a duration,
+    such as ``"30m"``, that the gate fills with extra trials; it includes a resumed gate's earlier time.
     """
     session = Session(options)
     source = _standard_gate(session) if file is None else arguments.path(file)
     signing_key = arguments.path(sign) if sign else None
     if in_cluster and keep_failed:
         raise InputError("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
+    budget_s = None if budget is None else loading.wall_seconds("--budget", str(budget))
+    if in_cluster and budget_s:
+        raise InputError("--budget cannot be used with --in-cluster: remove one of them")
     manifest.validate_key(signing_key)
     given = loading.parse_pairs("--param", arguments.assignments("params", params))
 
@@ -137,6 +142,7 @@ def gate(
         "allow_exec": session.allow_exec,
         "sign": signing_key,
         "all": run_all,
+        "budget": budget,
         "keep_failed": keep_failed,
     }
     flags |= {"in_cluster": True, **asdict(in_cluster)} if in_cluster else {}
@@ -148,7 +154,7 @@ def gate(
 
     # Run the remaining trials, and decide.
     with session.running():
-        scheduler = CampaignScheduler(
+        scheduler = _scheduler_class(budget_s, loaded_gate)(
             definition,
             folder,
             parallel=parallel,
@@ -179,10 +185,18 @@ def gate(
         session.finish(GateResult(folder.path, data, is_complete=False))  # raises after a Ctrl-C
         session.note(f"{WAIVERS_CHANGED}; resuming with the new ones")
         return gate(
-            folder.path, baseline=baseline, params=params, run_all=run_all, sign=sign,
+            folder.path, baseline=baseline, params=params, run_all=run_all, budget=budget, sign=sign,
             keep_failed=keep_failed, in_cluster=in_cluster, **options,
         )  # fmt: skip
     return session.finish(_complete(folder.path, data, signing_key, commands))
+
+
+def _scheduler_class(budget_s: float | None, loaded_gate: LoadedGate) -> Callable[..., CampaignScheduler]:
+    if budget_s is None:
+        return CampaignScheduler
+    from runner.campaigns.budget.scheduler import BudgetScheduler
+
+    return partial(BudgetScheduler, budget_s=budget_s, loaded=loaded_gate)
 
 
 def _standard_gate(session: Session) -> Path:

@@ -18,7 +18,7 @@ from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk
 from runner.campaigns.explore.investigation import FOUND
 from runner.campaigns.explore.operations import needing_exec
 from runner.campaigns.explore.report import gap_lines
-from runner.campaigns.explore.search import Search
+from runner.campaigns.explore.search import MAX_STEPS, Search, default_per_network
 from runner.campaigns.explore.step_names import readable
 from runner.campaigns.explore.tally import SearchTally, read_tally
 from runner.campaigns.explore.trials import Interrupted, SearchError
@@ -37,7 +37,6 @@ from runner.yaml_writer import flow
 
 SIMULATIONS = 80
 """Number of schedules to simulate first, if the network is the devnet."""
-PER_NETWORK = 10
 
 
 class SearchResult(CampaignResult):
@@ -81,7 +80,7 @@ def explore(
     *,
     budget: int | str = 40,
     faults: File | None = None,
-    steps: int = 4,
+    steps: int = MAX_STEPS,
     per_network: int | None = None,
     keep_going: bool = False,
     reset: str = "",
@@ -109,7 +108,7 @@ def explore(
     is_shared = shared_network(loaded.network)  # all trials use one existing network, so they run serially
     with loading.campaign_errors():
         faults_file = arguments.path(faults) if faults else None
-        max_steps = arguments.integer("steps", steps, maximum=8) or 4
+        max_steps = arguments.integer("steps", steps, maximum=8) or MAX_STEPS
         space = load_space(faults_file, max_steps, loaded, allow_exec=session.allow_exec)
         reset_command = parse_reset(reset) if is_shared else None
         earlier = read_earlier(session.out, loaded.name) if last_trial(session.out) else None
@@ -126,8 +125,6 @@ def explore(
         processes.outer = between_batches
         return processes
 
-    # The number of fault schedules that run on one network, unless ``per_network`` sets it.
-    default_per_network = 1 if is_shared or loaded.limits.time else PER_NETWORK
     search = Search(
         loaded,
         space,
@@ -138,7 +135,7 @@ def explore(
         note=session.note,
         allow_exec=session.allow_exec,
         processes=batch_processes,
-        per_network=per_network or default_per_network,
+        per_network=per_network or default_per_network(loaded),
         keep_going=keep_going,
     )
     if earlier:

@@ -205,6 +205,8 @@ class GateTrial:
     """None in a gate without a candidate. A trial in the role ``previous`` decides nothing."""
     versions: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
     """The versions that its faults meet; see ``Candidate.versions_in``."""
+    is_extra: bool = field(default=False, compare=False, kw_only=True)
+    """Whether only ``--budget`` made the gate run it."""
 
     def __str__(self) -> str:
         if self.role == "previous":

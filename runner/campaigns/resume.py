@@ -18,7 +18,9 @@ from faults.agent.processes.executables import is_program
 from runner.campaigns import trial_identity
 from runner.campaigns.attestation import manifest, resume_check
 from runner.campaigns.gate import folder, state
+from runner.campaigns.gate.candidate.search_scenario import search_scenario
 from runner.campaigns.gate.commands import GateCommands
+from runner.campaigns.gate.extra_trials import SEARCH, own_trials
 from runner.campaigns.gate.folder import GateFolderError
 from runner.campaigns.gate.gate_file import network_file_of, scenario_of
 from runner.campaigns.gate.tally import identity_of, short_list
@@ -55,7 +57,15 @@ def changes(gate: Gate, campaign: Path) -> list[str]:
 
 def _scenarios_of(gate: Gate) -> _Scenarios:
     by_name = {series.name: series for series in gate.series}
-    return cache(lambda name: scenario_of(by_name[name]) if name in by_name else None)
+
+    @cache
+    def scenario_for(name: str) -> Scenario | None:
+        if name in by_name:
+            return scenario_of(by_name[name])
+        scenarios = [*filter(None, map(scenario_for, by_name))] if name == SEARCH.name else []
+        return search_scenario(scenarios) if scenarios else None
+
+    return scenario_for
 
 
 def _changes(
@@ -66,7 +76,7 @@ def _changes(
     original_hashes = first_sources(entry.attempt for entry in history.entries.values())
     changed = sources.changed(original_hashes)
     # Then compare the settings, files and programs with which each series ran.
-    results = history.results
+    results = own_trials(history.results)
     local_series = () if gate.image else gate.series  # trials in pods read the image's files
     for series in local_series:
         recorded = identity_of([r for r in results if r.trial.series == series.name])

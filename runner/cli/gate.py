@@ -38,6 +38,7 @@ from runner.cli.shared.options import (
 EPILOG = (
     "\b\nExamples:\n"
     "  seatrial gate --network network.yaml          run the standard gate\n"
+    "  seatrial gate --network network.yaml --budget 30m\n"
     "  seatrial gate gates/launch.yaml\n"
     "  seatrial gate gates/launch.yaml --baseline last --junit report.xml\n"
     "  seatrial gate gates/upgrade.yaml --param old=1.4.0 --param new=1.5.0\n"
@@ -78,6 +79,16 @@ def gate(
     whole: Annotated[
         bool, typer.Option("--all", help="Run every trial, even after the decision is certain.")
     ] = False,
+    budget: Annotated[
+        str | None,
+        typer.Option(
+            "--budget",
+            metavar="DURATION",
+            help="Keep testing until the gate has run for this long in all: lengthen the long trial, repeat "
+            "the scenarios, and search. The gate's own trials always run to their end.",
+            show_default=False,
+        ),
+    ] = None,
     allow_same: Annotated[
         bool,
         typer.Option("--allow-same", help="Accept a candidate that is identical to the previous version."),
@@ -125,6 +136,7 @@ def gate(
                 file, baseline=baseline, run_all=whole, sign=sign, keep_failed=keep_failed, out=out,
                 in_cluster=cluster, network=network, jobs=parse_jobs(jobs), export=export,
                 allow_exec=allow_exec, progress=not quiet, params=Pairs(param), allow_same=allow_same,
+                budget=budget,
             )  # fmt: skip
         except CampaignInterrupt as interrupt:
             result = interrupt.result

@@ -9,6 +9,7 @@ from typing import Any
 
 from runner.reports.blind_spots import not_checked
 from runner.reports.digest import comparisons
+from runner.reports.digest.extra_trials import has_extra_trials
 from runner.reports.digest.gate import gate_digest
 from runner.reports.digest.text import digest_lines, markdown_block
 from runner.reports.formatting import Paint, clean, count, format_sampled, wrap
@@ -27,7 +28,7 @@ def render_text(
     items = [replace(one, report=one.report and str(Path(directory, one.report))) for one in digest.items]
     lines = digest_lines(replace(digest, items=items), width, paint)
     runs_once = all(one["wanted"] == 1 or "compares" in one for one in gate["series"])
-    is_listed = "candidate" in gate and not gate["baseline"] and runs_once
+    is_listed = "candidate" in gate and not gate["baseline"] and runs_once and not has_extra_trials(gate)
     table = [] if is_listed else series_table(gate)
     lines += ["", *(table_lines(table, width, paint) if table[1:] else ())]
     lines += [f"  {line}" for text in notes(gate) for line in wrap(text, width - 2, hanging="  ")]
@@ -146,7 +147,7 @@ def notes(gate: Mapping[str, Any]) -> list[str]:
         lines.append(f"inconclusive: {count(inconclusive, 'trial')}")
     if unhealthy:
         lines.append(f"{count(unhealthy, 'trial')} found the network unhealthy")
-    if interrupted := gate.get("interrupted"):
+    if interrupted := [one for one in gate.get("interrupted", ()) if not one.get("extra")]:
         lines.append(f"interrupted and not counted: {count(len(interrupted), 'trial')}")
     if gate.get("baseline"):
         lines.append(f"baseline: {clean(gate['baseline'])}")

@@ -81,16 +81,17 @@ def run_gate(case: Case, source: Path, folder: Path, *options: str) -> dict | No
     return {"outcome": outcome, "evidence": evidence, "seconds": seconds, "load": median(loads)}
 
 
-def measure(case: Case, source: Path) -> dict | None:
-    folder = source.parent / case.name
+def measure(case: Case, source: Path, budget: str | None) -> dict | None:
+    folder = source.parent / "-".join(filter(None, [case.name, budget]))
+    options = ["--budget", budget] if budget else []
     if (saved := folder / "result.json").exists():
         result = json.loads(saved.read_text())
         if result["case"] == asdict(case):
             return result
-    if not (result := run_gate(case, source, folder)):
+    if not (result := run_gate(case, source, folder, *options)):
         return None
     if result["outcome"] == scoring.OTHER_SYMPTOM:
-        whole = run_gate(case, source, folder / "all", "--all")
+        whole = run_gate(case, source, folder / "all", "--all", *options)
         if whole and whole["outcome"] == scoring.CAUGHT:
             result |= {"outcome": f"{scoring.CAUGHT} (symptom with --all)", "evidence": whole["evidence"]}
     saved.write_text(json.dumps(result | {"case": asdict(case)}))
@@ -102,6 +103,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", default=SETS, help=f"cases, or sets: {', '.join(SETS)}")
     parser.add_argument("--gate", choices=GATES, help="run only this gate; 'current' is the last commit's")
+    parser.add_argument(
+        "--budget", metavar="DURATION", help="give each gate this budget; needs --gate current"
+    )
     parser.add_argument("--out", type=Path, help="the folder for the gates and their results")
     args = parser.parse_args()
     if unknown := set(args.names) - {*SETS, *(case.name for case in cases)}:
@@ -114,7 +118,7 @@ def main() -> int:
     print(f"--out {out}", flush=True)
     results = {}
     for case, (gate, source) in product(chosen.values(), sources.items()):
-        if result := measure(case, source):
+        if result := measure(case, source, args.budget):
             results[gate, case.name] = result
             text = "{outcome} in {seconds:.0f} s at load {load:.1f}  {evidence:.160}".format(**result)
         else:

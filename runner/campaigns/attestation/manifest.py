@@ -38,7 +38,7 @@ RUN_FILES = ("journal.jsonl", "scenario.yaml", "plan.json", "verdict.json")
 SCHEMA = 1
 MAX_BYTES = 64 << 20
 """Size limit for a manifest, a result file or one journal line."""
-_FOLDERS = re.compile(r"attempts|logs|trials(/[^/]+(/logs)?)?")
+_FOLDERS = re.compile(r"attempts|logs|schedules|trials(/[^/]+(/logs)?)?")
 _COMPRESSED_JOURNAL = "journal.jsonl.xz"
 
 REMEDY = "a gate writes one when it finishes; for a single run, pass --evidence"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import islice, product
 from math import ceil
@@ -43,17 +43,23 @@ OUTAGE_MARGIN_S = 10
 
 
 def load_space(
-    faults: Path | None, steps: int, scenario: Scenario, *, allow_exec: bool = False
+    faults: Path | None,
+    steps: int,
+    scenario: Scenario,
+    *,
+    allow_exec: bool = False,
+    is_allowed: Callable[[Mapping[str, Any]], bool] = lambda template: True,
 ) -> SearchSpace:
     """Build the search space from the file ``faults``, or else from the default steps.
 
-    ``steps`` is the most steps in a schedule. Raises SetupError if the file is invalid or empty.
+    ``steps`` is the most steps in a schedule, and ``is_allowed`` selects among the default steps.
+    Raises SetupError if the file is invalid or empty.
     """
-    outages = [] if faults else _outages(scenario)
+    outages = [] if faults else [*filter(is_allowed, _outages(scenario))]
     if faults:
         templates = _read_steps(faults, scenario)
     else:
-        templates = [*_default_steps(scenario, allow_exec=allow_exec), *outages]
+        templates = [*filter(is_allowed, _default_steps(scenario, allow_exec=allow_exec)), *outages]
     # The search space marks the default steps and the long outages by their indexes in ``templates``.
     default_indexes = frozenset(() if faults else range(len(templates)))
     space = SearchSpace(

@@ -44,13 +44,18 @@ from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, 
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import AWAIT_SYNC, SearchError, Trial
+from runner.campaigns.gate.gate_file import shared_network
 from runner.judge.excuses.host_stalls import REMEDY as MORE_RESOURCES
 from runner.judge.live.early_result import is_proved
 from runner.records.run_directory import RunDirectory
 from runner.records.standard_checks import Derived
 from runner.records.verdict import FaultVerdict
 from runner.scenario.checks.standard_checks import bind
+from runner.scenario.model import Scenario
 
+MAX_STEPS = 4
+"""The default limit on the steps of a schedule."""
+PER_NETWORK = 10
 PROGRESS_EVERY_S = 25.0
 SHRINKING_SHARE = 0.1
 """The part of a time budget after which ``keep_going`` stops shrinking one finding, ..."""
@@ -61,6 +66,11 @@ ALL_SHRINKING_SHARE = 1 / 3
 NEED_DISK_USE = ("crash_point", "fsync", "power_loss")
 SIMULATION_BUDGET_S = 180.0
 """Time limit for simulations, which matters on a busy machine."""
+
+
+def default_per_network(scenario: Scenario) -> int:
+    """Return how many schedules run on one network, unless the user sets that."""
+    return 1 if shared_network(scenario.network) or scenario.limits.time else PER_NETWORK
 
 
 @dataclass
@@ -83,6 +93,10 @@ class Search(Rechecker):
     """The beginnings of trials, whose writes have still to be read back."""
     _impossible_reruns: list[PendingRerun] = field(default_factory=list)
     """Those of earlier searches with other faults, which stay pending."""
+    _unfinished: list[Schedule] = field(default_factory=list, kw_only=True)
+    """The schedules that were taken from the queue, and have no result so far."""
+    _latest_s: float = field(default=0.0, kw_only=True)
+    """The time up to which ``_searching_s`` counts."""
     _derived: Derived | None = None
     """What the first steady state showed, to which the schedules of the standard checks are adapted."""
 
@@ -103,11 +117,14 @@ class Search(Rechecker):
             )
 
     def _record(self, trial: Trial, *, is_new: bool) -> None:
+        self._adopt_steady_state(trial)
+        super()._record(trial, is_new=is_new)
+
+    def _adopt_steady_state(self, trial: Trial) -> None:
         if self.scenario.has_standard_recovery and self._derived is None:
             steady = next((event for event in self._journal(trial) if event["event"] == "steady"), None)
             if steady:
                 self._adopt(Derived.from_json(steady.get("derived") or {}))
-        super()._record(trial, is_new=is_new)
 
     def _adopt(self, derived: Derived) -> None:
         """Adapt the waits and the long outages. This changes the timelines, so it precedes any finding."""
@@ -244,35 +261,35 @@ class Search(Rechecker):
         runs several schedules, its *rounds*, in sequence on one network. Trials may end early or run in
         parallel, so the rounds without a result are put back into the queue.
         """
-        latest_s = self._clock.now()
-        unfinished: list[Schedule] = []  # taken from the queue, but without a result so far
-
-        def schedules() -> Iterator[Schedule]:
-            """Yield the queue's schedules, each after any reruns that earlier trials have requested."""
-            yield from self._take_reruns()
-            for schedule in queue.trials(self.per_network, self.parallel):
-                unfinished.append(schedule)
-                yield from self._take_reruns()
-                yield schedule
-
-        with closing(self._trials(chain(simulated_failures, schedules()), is_new=True)) as trials:
+        self._latest_s, self._unfinished = self._clock.now(), []
+        with closing(self._trials(chain(simulated_failures, self._schedules(queue)), is_new=True)) as trials:
             for trial in trials:
-                is_wasted = trial.result.starved and not trial.uncounted_failure  # so its rounds run again
-                rounds_reached = 0 if is_wasted else len(rounds_of(trial.executed_schedule))
-                if trial.schedule in unfinished:
-                    unfinished.remove(trial.schedule)
-                    unreached_rounds = rounds_of(trial.schedule)[rounds_reached:]
-                    queue.put_back(unreached_rounds)
-                self._learn_from(trial, rounds_reached, queue)
-                self._searching_s += self._clock.now() - latest_s
-                latest_s = self._clock.now()
-                queue.schedule_s = self._searching_s * self.parallel / max(1, self._recent.schedules)
+                self._account_for(trial, queue)
                 # A failure is "uncounted" if it is not a violation, because a fault was unverified.
                 if trial.failed or trial.uncounted_failure:
-                    unfinished_rounds = [steps for schedule in unfinished for steps in rounds_of(schedule)]
-                    queue.put_back(unfinished_rounds)
+                    queue.put_back([steps for schedule in self._unfinished for steps in rounds_of(schedule)])
                     return trial
         return None
+
+    def _schedules(self, queue: ScheduleQueue) -> Iterator[Schedule]:
+        """Yield the queue's schedules, each after any reruns that earlier trials have requested."""
+        yield from self._take_reruns()
+        for schedule in queue.trials(self.per_network, self.parallel):
+            self._unfinished.append(schedule)
+            yield from self._take_reruns()
+            yield schedule
+
+    def _account_for(self, trial: Trial, queue: ScheduleQueue) -> None:
+        """Learn from a trial of a new schedule, and put back the rounds that it did not reach."""
+        is_wasted = trial.result.starved and not trial.uncounted_failure  # so its rounds run again
+        rounds_reached = 0 if is_wasted else len(rounds_of(trial.executed_schedule))
+        if trial.schedule in self._unfinished:
+            self._unfinished.remove(trial.schedule)
+            queue.put_back(rounds_of(trial.schedule)[rounds_reached:])
+        self._learn_from(trial, rounds_reached, queue)
+        self._searching_s += self._clock.now() - self._latest_s
+        self._latest_s = self._clock.now()
+        queue.schedule_s = self._searching_s * self.parallel / max(1, self._recent.schedules)
 
     def _learn_from(self, trial: Trial, rounds_reached: int, queue: ScheduleQueue) -> None:
         """Update the coverage and the plans from a trial that ran ``rounds_reached`` schedules, and save."""
@@ -297,16 +314,19 @@ class Search(Rechecker):
     def _retry_with_verified_faults(self, trial: Trial) -> None:
         """Try to turn a failed recovery with unverified faults into a violation, or leave it unresolved."""
         self.note("the network did not recover, but some faults were unverified; retrying without them")
+        with closing(self._trials(self._verified_variants(trial), is_new=True)) as reruns:
+            if not any(rerun.failed and rerun.recovered is False for rerun in reruns):
+                self._leave_unresolved(trial)
+
+    def _verified_variants(self, trial: Trial) -> Iterator[Schedule]:
+        """Return the schedules that may turn a failed recovery into a violation, the shortest first."""
         last_round = rounds_of(trial.executed_schedule)[-1]
         variants = (
             self._verified_steps(trial, last_round),  # the last round, without the unverified faults
             self._verified_steps(trial, trial.executed_schedule),  # all rounds, without them
             in_rounds([last_round]),  # the whole last round, whose faults may be verified this time
         )
-        candidates = (variant for variant in dict.fromkeys(variants) if variant and self._plan(variant)[0])
-        with closing(self._trials(candidates, is_new=True)) as reruns:
-            if not any(rerun.failed and rerun.recovered is False for rerun in reruns):
-                self._leave_unresolved(trial)
+        return (variant for variant in dict.fromkeys(variants) if variant and self._plan(variant)[0])
 
     def _leave_unresolved(self, trial: Trial) -> None:
         self.unresolved.append(f"trial {trial.result.trial.number}: {trial.uncounted_failure}")

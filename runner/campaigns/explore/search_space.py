@@ -291,15 +291,16 @@ class SearchSpace:
         """Return a step's name in the timeline."""
         return str(self.written(step).get("name") or f"{self.kind(step)}-{step.tag}")
 
-    def timeline(self, schedule: Schedule) -> list[dict[str, Any]]:
+    def timeline(self, schedule: Schedule, after: Sequence[Mapping[str, Any]] = ()) -> list[dict[str, Any]]:
         """Convert a schedule to a scenario's ``timeline``.
 
         The schedule may have several rounds, each of which waits for the recovery from the previous one.
+        The first comes ``after`` these steps.
         """
-        timeline = []
+        timeline = [*map(dict, after)]
         for round_index, steps in enumerate(rounds_of(schedule)):
             for step in steps:
-                start = self._start_fields(step, steps, is_later_round=round_index > 0)
+                start = self._start_fields(step, steps, is_later_round=bool(round_index or after))
                 name = {"name": self.name(step)} if step.tag else {}
                 fields = self._scaled(self._targeted(step, steps), step.scale * step.stretch)
                 if step.stretch > 1 or (step.scale > 1 and "crash_point" in fields):

@@ -168,6 +168,8 @@ class TrialRunner:
     _inputs: Identity | None = None
     """The inputs of the conclusive trials; None until there is one."""
     allow_exec: bool = field(default=False, kw_only=True)
+    prelude: Sequence[Mapping[str, Any]] = field(default=(), kw_only=True)
+    """The steps with which every trial begins."""
     _symptoms_by_run: dict[str, list[Symptom]] = field(default_factory=dict, kw_only=True)
 
     @cached_property
@@ -249,15 +251,17 @@ class TrialRunner:
         needs_flush = any(step.aged and cuts_power(self.space.written(step)) for step in schedule)
         return with_aged_volumes(self.scenario) if needs_flush else self.scenario
 
+    def _schedule_file(self, number: int) -> Path:
+        return self.folder / "schedules" / f"{number}.yaml"
+
     def _request(self, number: int, schedule: Schedule) -> TrialRequest:
         """Write a schedule's scenario file, and return the request to run it as trial ``number``."""
-        file = self.folder / "schedules" / f"{number}.yaml"
+        file = self._schedule_file(number)
         file.parent.mkdir(exist_ok=True)
         scenario = self._scenario_for(schedule)
         optional = OPTIONAL_KINDS if self.space.defaults else ()
-        file.write_text(
-            trial_text(scenario, self.space.timeline(schedule), self.seed, optional), encoding="utf-8"
-        )
+        timeline = self.space.timeline(schedule, after=self.prelude)
+        file.write_text(trial_text(scenario, timeline, self.seed, optional), encoding="utf-8")
         name = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
         early: EarlyEndMode = "unsafe" if any(load.find for load in scenario.workload) else "decided"
         options = RunOptions(
@@ -284,28 +288,36 @@ class TrialRunner:
 
         Raises SearchError if the inputs have changed, or if the network has never been able to start.
         """
-        verdict = stored_verdict(self.folder / TRIALS / result.run)
-        faults = _started_faults(verdict)
-        is_conclusive = result.counts
+        trial = self._trial_of(schedule, result, ended)
+        if trial.unsupported:
+            return trial
         # An inconclusive trial that ran to its end can count towards a pass too.
-        if is_conclusive or result.ended in COMPLETED:
+        if result.counts or result.ended in COMPLETED:
             self._check_inputs(result)
-        elif ended.code in (BAD_INPUT, ABORTED) and not faults:  # it gave up before the first fault
-            if unsupported := self._unsupported(schedule, ended.unsupported):
-                return Trial(schedule, executed_schedule=(), result=result, unsupported=unsupported)
-            # ``_inputs`` is None until a trial has finished, so the network may be unable to start at all.
-            if self._inputs is None and not result.began:
-                raise SearchError(result.reasons[0], ended.code)
-        executed = self._executed_steps(schedule, faults, is_conclusive=is_conclusive)
+        # ``_inputs`` is None until a trial has finished, so the network may be unable to start at all.
+        elif (
+            ended.code in (BAD_INPUT, ABORTED) and not (trial.faults or result.began) and self._inputs is None
+        ):
+            raise SearchError(result.reasons[0], ended.code)
         fault_summary = "; ".join(
-            " + ".join(map(self.space.kind, round_steps)) for round_steps in rounds_of(executed)
+            " + ".join(map(self.space.kind, round_steps))
+            for round_steps in rounds_of(trial.executed_schedule)
         )
         self.note(f"{result.trial.number:>4}  {result.outcome}: {fault_summary}")
         if result.outcome == "inconclusive" and result.reasons:
             self.note(f"      {result.reasons[0]}")
-        trial = Trial(schedule, executed, result, verdict)
         self._discard_node_data(trial)
         return trial
+
+    def _trial_of(self, schedule: Schedule, result: Result, ended: ProcessExit[Any]) -> Trial:
+        verdict = stored_verdict(self.folder / TRIALS / result.run)
+        faults = _started_faults(verdict)
+        gave_up = ended.code in (BAD_INPUT, ABORTED) and not (faults or result.counts)
+        if gave_up and (unsupported := self._unsupported(schedule, ended.unsupported)):
+            return Trial(schedule, executed_schedule=(), result=result, unsupported=unsupported)
+        return Trial(
+            schedule, self._executed_steps(schedule, faults, is_conclusive=result.counts), result, verdict
+        )
 
     def _executed_steps(
         self, schedule: Schedule, faults: Sequence[FaultVerdict], *, is_conclusive: bool

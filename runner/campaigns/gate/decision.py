@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Any, Literal
 
-from runner.campaigns.gate import coverage, damage, rules
+from runner.campaigns.gate import coverage, damage, extra_trials, rules
 from runner.campaigns.gate.candidate import rules as candidate_rules
 from runner.campaigns.gate.candidate import sameness
 from runner.campaigns.gate.comparison import differences as difference_rule
@@ -49,6 +49,8 @@ class Decision:
     differences: Differences | None = field(default=None, kw_only=True)
     """None in a gate without a candidate."""
     waivers: WaiverState = field(default=WaiverState(), kw_only=True)
+    search: Mapping[str, Any] | None = field(default=None, kw_only=True)
+    """What the search of ``--budget`` tried, if it ran."""
 
     @property
     def is_refused_by_trials(self) -> bool:
@@ -73,12 +75,16 @@ def decide(
 
     ``baseline`` has the earlier recovery times for the ``slower`` rule. ``problems`` describe started trials
     that are not accounted for. The ``interrupted`` trials count only for the ``never`` rules, and for
-    damage, outages, failed containers and unreadable journals.
+    damage, outages, failed containers and unreadable journals. The trials of ``--budget`` count only against
+    a launch; see ``extra_trials``.
     """
+    extra, all_interrupted = [result for result in results if result.trial.is_extra], tuple(interrupted)
+    cut_off = [result for result in interrupted if result.trial.is_extra]
+    results, interrupted = extra_trials.own_trials(results), extra_trials.own_trials(interrupted)
     refused = _refused_by_hosts(gate, results, interrupted)
     results = [result for result in results if result.trial.series not in refused]
     by_series = defaultdict[str, list[Result]](list)
-    for result in results:
+    for result in (*results, *extra):
         by_series[result.trial.series].append(result)
     left_out = {**gate.left_out, **refused}
     differences = differences_of(gate, results, left_out) if gate.candidate else None
@@ -90,33 +96,41 @@ def decide(
     )
     # The gate's allowance of inconclusive trials does not excuse a failed container or an unreadable journal.
     # These two rules are listed only if they found one.
-    inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
+    inexcusable = (
+        rules.containers(results, interrupted),
+        rules.journals([*results, *all_interrupted, *extra]),
+    )
     checked_rules = [rule for rule in inexcusable if rule.gaps]
     built_in = gate.rules.built_in
     if built_in.damage:
-        checked_rules.append(damage.no_damage([*results, *interrupted], built_in.damage))
+        examined = [*results, *interrupted, *extra, *(result for result in cut_off if result.damage)]
+        checked_rules.append(damage.no_damage(examined, built_in.damage))
     if built_in.liveness and (liveness := damage.liveness([*results, *interrupted])).gaps:
         checked_rules.append(liveness)
     if gate.candidate:
-        checked_rules += candidate_rules.unmet(gate, results, interrupted)
+        checked_rules += candidate_rules.unmet(gate, results, [*all_interrupted, *extra])
         checked_rules += sameness.rules(results, allows_same=gate.candidate.allows_same)
     if differences:
         checked_rules.append(difference_rule.rule(differences))
     checked_rules.append(rules.inconclusive(gate, results))
     for name in gate.rules.never:
-        checked_rules.append(rules.never(name, tallies, [*results, *interrupted]))
+        violations = [result for result in (*extra, *cut_off) if name in result.broken]
+        checked_rules.append(rules.never(name, tallies, [*results, *interrupted, *violations]))
     for defect in gate.rules.covers:
         checked_rules.append(coverage.covers(defect, tallies, results))
     if gate.undisturbed:
         checked_rules.append(rules.undisturbed(gate, tallies))
     checked_rules.append(rules.held(gate, tallies, results))
+    if extra:
+        checked_rules.append(extra_trials.rule(gate, tallies, extra))
     if gate.rules.slower is not None:
         planned = [one for one in tallies if one.series.times]  # the baseline may not have needed the others
         checked_rules.append(rules.slower(gate.rules.slower, planned, baseline))
     checked_rules.append(inputs := rules.inputs(tallies, results))
+    inputs.gaps += extra_trials.input_gaps(tallies, extra)
     inputs.notes += rules.release_notes(gate, tallies, baseline)
     checked_rules.append(rules.records(gate, results, problems))
-    answer, reasons = _conclude(gate, tallies, checked_rules)
+    answer, reasons = _conclude(gate, tallies, checked_rules, extra)
     is_final = answer == "launch" or _is_refused_by_trials(checked_rules)
     return Decision(
         answer,
@@ -124,7 +138,7 @@ def decide(
         tallies,
         is_settled=is_final or candidate_rules.cannot_be_judged(gate, results),
         rules=tuple(checked_rules),
-        interrupted=tuple(interrupted),
+        interrupted=all_interrupted,
         left_out=left_out,
         gaps=tuple(candidate_rules.gaps_of(gate, results)),
         differences=differences,
@@ -144,7 +158,7 @@ def _refused_by_hosts(gate: Gate, results: Sequence[Result], interrupted: Sequen
 
 
 def _conclude(
-    gate: Gate, tallies: Sequence[Tally], checked_rules: Sequence[Rule]
+    gate: Gate, tallies: Sequence[Tally], checked_rules: Sequence[Rule], extra: Sequence[Result]
 ) -> tuple[GateOutcome, list[str]]:
     """Return the decision and its reasons. A failed rule outranks one that was not evaluated."""
     statuses = {rule.status for rule in checked_rules}
@@ -153,8 +167,8 @@ def _conclude(
     if "not evaluated" in statuses:
         gaps = [text for rule in checked_rules for text in rule.gaps]
         return "cannot tell", gaps or ["no conclusive trial"]
-    held = sum(tally.held for tally in tallies)
-    conclusive = sum(tally.held + tally.violated for tally in tallies)
+    held = sum(tally.held for tally in tallies) + sum(result.held for result in extra)
+    conclusive = sum(tally.held + tally.violated for tally in tallies) + sum(one.counts for one in extra)
     never_clause = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
     caveats = [text for rule in checked_rules for text in rule.caveats]
     return "launch", [f"{held} of {count(conclusive, 'trial')} held{never_clause}", *gate.caveats, *caveats]

@@ -19,6 +19,9 @@ Besides the definition, the decision and the trials, ``gate.json`` has these key
   it came ``after``, and the decision and the hash of the manifest that it ``supersedes``.
 - ``judged_again``: what each trial that those changes concern ``was`` and ``is``. A ``missing`` trial cannot
   count, for the given ``reason``, and is among ``interrupted``.
+- ``search``: what the search of ``--budget`` tried: the number of ``schedules``, the ``verified`` faults by
+  kind, the ``orderings``, the faults that ``never_ran``, and why others were ``skipped``. Each trial that the
+  budget added is marked ``extra``, and counts in its series' ``held`` or ``violated``.
 """
 
 from __future__ import annotations
@@ -36,7 +39,8 @@ from typing import Any
 from runner.campaigns.gate import coverage, damage
 from runner.campaigns.gate.candidate import regressions
 from runner.campaigns.gate.decision import Decision
-from runner.campaigns.gate.tally import Tally
+from runner.campaigns.gate.extra_trials import SEARCH
+from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Candidate, Gate, Result, Rules, Series
 from runner.campaigns.statistics import median_of, quantile
 from runner.campaigns.trial_identity import Identity
@@ -211,10 +215,20 @@ def to_json(
         **regressions.to_json(gate, [*results, *decision.interrupted], decision.on_previous),
         **_differences_to_json(gate, decision, again),
         **decision.waivers.to_json(gate.waive_place, again),
-        "series": [_tally_to_json(tally) for tally in decision.tallies],
-        "trials": [records.to_json(r) for r in results],
-        "interrupted": [records.to_json(r) for r in decision.interrupted],
+        **({"search": decision.search} if decision.search else {}),
+        "series": [*map(_tally_to_json, (*decision.tallies, *_search_tally(gate, results)))],
+        "trials": [*map(_trial_to_json, results)],
+        "interrupted": [*map(_trial_to_json, decision.interrupted)],
     }
+
+
+def _search_tally(gate: Gate, results: Sequence[Result]) -> list[Tally]:
+    own = [result for result in results if result.trial.is_extra and result.trial.series == SEARCH.name]
+    return [tally(gate, SEARCH, own, baseline=None)] if own else []
+
+
+def _trial_to_json(result: Result) -> dict[str, Any]:
+    return records.to_json(result) | ({"extra": True} if result.trial.is_extra else {})
 
 
 def _differences_to_json(gate: Gate, decision: Decision, again: str) -> dict[str, Any]:
@@ -287,8 +301,8 @@ def _tally_to_json(tally: Tally) -> dict[str, Any]:
     return {
         **_series_to_json(tally.series),
         "wanted": tally.wanted,
-        "held": tally.held,
-        "violated": tally.violated,
+        "held": tally.total_held,
+        "violated": tally.total_violated,
         "inconclusive": tally.inconclusive,
         "unwell": tally.unhealthy,
         "undisturbed": {"held": controls_held, "violated": controls_violated},

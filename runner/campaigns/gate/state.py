@@ -17,6 +17,7 @@ from typing import Any
 from runner.campaigns.gate import folder
 from runner.campaigns.gate.candidate.shared_failures import shared_waivers
 from runner.campaigns.gate.decision import Decision, decide
+from runner.campaigns.gate.extra_trials import search_coverage
 from runner.campaigns.gate.folder import GateFolderError, StoredGate
 from runner.campaigns.gate.waiver_state import WaiverState
 from runner.campaigns.model import Baseline, Gate
@@ -63,7 +64,8 @@ def decision_of(gate: Gate, history: History, baseline: Baseline | None) -> Deci
         gate, history.results, baseline, problems=history.problems, interrupted=history.interrupted
     )
     waivers = WaiverState.of(history, shared_waivers(gate, history))
-    return replace(decision, on_previous=tuple(history.on_previous), waivers=waivers)
+    search = search_coverage(history.folder)
+    return replace(decision, on_previous=tuple(history.on_previous), waivers=waivers, search=search)
 
 
 def load(path: Path, *, as_run: bool = False) -> GateState:

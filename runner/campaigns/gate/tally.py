@@ -23,8 +23,6 @@ class Tally:
     unhealthy: int
     wanted: int
     passes: bool | None
-    share: tuple[float, float]
-    """The 95% confidence interval of the fraction of trials that hold."""
     undisturbed: tuple[int, int] = (0, 0)
     """Trials without faults: held, violated."""
     recoveries: Mapping[str, Sequence[float]] = field(default_factory=dict)
@@ -36,6 +34,23 @@ class Tally:
     identity: Identity = field(default_factory=Identity)
     timed: Mapping[str, Recovery] = field(default_factory=dict)
     """One recovery of each expectation, for its deadline and kind."""
+    extra: tuple[int, int] = field(default=(0, 0), kw_only=True)
+    """The trials that ``--budget`` added, which no other field counts: held, violated."""
+
+    @property
+    def total_held(self) -> int:
+        """The number of trials that held, including the extra ones."""
+        return self.held + self.extra[0]
+
+    @property
+    def total_violated(self) -> int:
+        """The number of trials that were violated, including the extra ones."""
+        return self.violated + self.extra[1]
+
+    @property
+    def share(self) -> tuple[float, float]:
+        """The 95% confidence interval of the fraction of trials that hold."""
+        return wilson_interval(self.total_held, self.total_held + self.total_violated)
 
     @property
     def is_complete(self) -> bool:
@@ -50,7 +65,7 @@ class Tally:
     @property
     def is_flaky(self) -> bool:
         """Whether some trials held and others were violated."""
-        return bool(self.held and self.violated)
+        return bool(self.total_held and self.total_violated)
 
 
 def tally(
@@ -63,6 +78,8 @@ def tally(
     series' ``times``, if the comparison has needed further trials.
     """
     wanted = series.times if wanted is None else wanted
+    extra = [result for result in own if result.trial.is_extra]
+    own = [result for result in own if not result.trial.is_extra]
     faulted = [result for result in own if not result.trial.undisturbed]
     controls = [result for result in own if result.trial.undisturbed]
     conclusive = [result for result in faulted if result.counts]
@@ -82,7 +99,7 @@ def tally(
         unhealthy=sum(result.unhealthy for result in own),
         wanted=wanted,
         passes=_passes(gate, required_trials=wanted, held=held, violated=violated),
-        share=wilson_interval(held, held + violated),  # the confidence interval of the pass rate
+        extra=_count_held_and_violated(extra),
         undisturbed=_count_held_and_violated(controls),
         recoveries=recoveries,
         comparisons=comparisons,

@@ -65,11 +65,13 @@ def can_start(gate: Gate, series: str, results: Sequence[Result], required: int)
 
 
 def _replaces_inconclusive(gate: Gate, results: Sequence[Result]) -> bool:
-    return sum(result.uses_allowance for result in results) <= gate.rules.allowed_inconclusive(gate.trials())
+    used = sum(result.uses_allowance and not result.trial.is_extra for result in results)
+    return used <= gate.rules.allowed_inconclusive(gate.trials())
 
 
 def _attempts(series: str, results: Sequence[Result]) -> list[Result]:
-    return [one for one in results if one.trial.series == series and not (one.unhealthy or one.starved)]
+    own = (one for one in results if one.trial.series == series and not one.trial.is_extra)
+    return [one for one in own if not (one.unhealthy or one.starved)]
 
 
 def _is_abandoned(series_results: Sequence[Result]) -> bool:

@@ -43,6 +43,7 @@ class Entry:
         ending = self.attempt.ending
         # Without a record of the trial's exit, the run's own folder tells whether it was interrupted.
         stopped = ending.cancelled if ending else self.result.ended == "interrupt"
+        stopped |= self.attempt.trial.is_extra and self.result.ended in ("interrupt", "")  # by the budget
         is_conclusive = self.result.counts
         return stopped and not is_conclusive and self.result.exit_code == ABORTED
 

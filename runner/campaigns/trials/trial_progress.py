@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -41,10 +41,16 @@ class _Position:
             self.awaited = ""
 
 
-class TrialProgress:
-    """One line on all running trials, at most every ``EVERY_S``."""
+def minutes(seconds: float) -> str:
+    """Format a duration as in ``12:05``."""
+    return f"{seconds // 60:.0f}:{int(seconds % 60):02}"
 
-    def __init__(self) -> None:
+
+class TrialProgress:
+    """One line on all running trials, at most every ``EVERY_S``. ``left_s`` returns the rest of a budget."""
+
+    def __init__(self, left_s: Callable[[], float] | None = None) -> None:
+        self._left_s = left_s
         self._due_s = EVERY_S
         self._positions: dict[Path, _Position] = {}
 
@@ -55,6 +61,7 @@ class TrialProgress:
         self._due_s = elapsed_s + EVERY_S
         self._positions = {run: self._positions.get(run) or _Position() for run in runs.values()}
         phases = (f"{trial.series} ({self._positions[run].advance(run)})" for trial, run in runs.items())
-        line = f"{elapsed_s // 60:.0f}:{int(elapsed_s % 60):02}  running {', '.join(phases)}"
+        left = f" ({minutes(self._left_s())} left)" if self._left_s else ""
+        line = f"{minutes(elapsed_s)}{left}  running {', '.join(phases)}"
         awaited = [one.awaited for one in self._positions.values()]
         return f"{line}: {shorten(awaited[0], MAX_AWAITED_CHARS)}" if all(awaited) else line

@@ -12,7 +12,7 @@ from runner.records.gate_gaps import Gap, lines_to_add
 from runner.records.log_templates import log_template
 from runner.records.verdict import Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
-from runner.reports.digest import candidate, comparisons, omissions, waiver_changes
+from runner.reports.digest import candidate, comparisons, extra_trials, omissions, waiver_changes
 from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
 from runner.reports.digest.run import run_digest
@@ -34,6 +34,7 @@ _REQUIREMENTS = {
     "stops": "the nodes stopped in time",
     "checks": "the gate could check all that applies",
     comparisons.RULE: "the candidate has no unaccepted difference",
+    extra_trials.RULE: "the extra trials held",
     "containers": "no container failed",
     "journals": "all journals are readable",
 }
@@ -60,6 +61,7 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     ]
     items += [
         *omissions.incident_items(incidents),
+        *extra_trials.budget_items(gate),
         *_omitted(gate),
         *_lines(gate),
         *waiver_changes.change_items(gate),
@@ -145,7 +147,12 @@ def _stored_verdict(trial: Record, folder: Path | None) -> Record | None:
 
 def _counted_trials(gate: Record) -> list[Record]:
     left_out = {one["scenario"] for one in gate.get("left_out", ())}
-    return [one for one in gate["trials"] if one["series"] not in left_out]
+    trials = (one for one in gate["trials"] if one["series"] not in left_out)
+    return [
+        one
+        for one in trials
+        if not one.get("extra") or one["verdict"] != "inconclusive" or one.get("left_unwell")
+    ]
 
 
 def _has_failed(trial: Record) -> bool:
