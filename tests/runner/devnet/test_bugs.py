@@ -80,6 +80,24 @@ def upgrade(s: Simulation) -> None:
     s.run(s.t + 4.0)
 
 
+def change_version(s: Simulation, version: str, seconds: float) -> None:
+    s.kill(*s.names)
+    for machine in s.machines.values():
+        machine.config = replace(machine.config, version=version)
+    s.start()
+    s.run(s.t + seconds)
+
+
+def rollback(s: Simulation) -> None:
+    change_version(s, "v2", 4.0)
+    change_version(s, "v1", 0.0)
+
+
+def interrupted_migration(s: Simulation) -> None:
+    change_version(s, "v2", 0.2)
+    change_version(s, "v2", 0.0)
+
+
 def paid(s: Simulation, seconds: float, *, per_step: int = 1) -> None:
     """Transactions are sent all the time."""
     end = s.t + seconds
@@ -203,9 +221,11 @@ SHOWN = {
     "forks-for-ever": (halves, heads_differ),
     "halts-late": (one_down, finality_stalls),
     "hangs-after-heal": (halves, silent),
+    "has-no-way-back": (rollback, finality_stalls),
     "keeps-skewed-clock": (clocks, degrees_fell),
     "loses-its-disk": (restart(slice(0, 9)), went_back),
     "loses-transactions": (paid_in_halves, lost),
+    "migrates-halfway": (interrupted_migration, crashed),
     "never-syncs": (alone, heads_differ),
     "panics-in-a-thread": (halves, panicked),
     "refuses-newer": (upgrade, finality_stalls),
