@@ -16,7 +16,7 @@ def start(tmp_path, nodes, **settings):
     scenario = (ROOT / "scenarios/standard/rollback.yaml").read_text()
     (tmp_path / "rollback.yaml").write_text(scenario.replace("10s", "2s").replace("1 failover", "2s"))
     (gate := tmp_path / "gate.yaml").write_text(
-        "seatrial: 2\ngate: g\ncandidate: true\nscenarios: [rollback.yaml]\n"
+        "seatrial: 2\ngate: g\ncandidate: true\nscenarios: [{file: rollback.yaml}]\n"
     )
     observe = {"http": "/status", "facts": {"height": "height"}}
     network = {"driver": "local", "nodes": nodes, "recovery": "20s", "observe": observe, **settings}

@@ -56,9 +56,13 @@ def rollback_of(
         return None
     events: dict[str, list[Any]] = {kind: [one for one in journal if one["event"] == kind] for kind in KINDS}
     trial = ComparedTrial(scenario, index, "periods", periods_of(events["period"], index), events)
+    return Rollback(*release_names(trial, events["programs"]), started, changed_answers(trial))
+
+
+def changed_answers(trial: ComparedTrial) -> tuple[str, ...]:
+    """Describe one change for each call about final data that has any."""
     calls = (call for call in call_replies(trial, metrics=False) if call.about == "final" and call.candidate)
-    changes = (change for call in calls if (change := next(_changes(call), "")))
-    return Rollback(*release_names(trial, events["programs"]), started, tuple(changes))
+    return tuple(change for call in calls if (change := next(_changes(call), "")))
 
 
 def _changes(call: CallReplies) -> Iterator[str]:
