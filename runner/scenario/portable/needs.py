@@ -14,6 +14,7 @@ from runner.networks.drivers import driver_keys, is_created
 from runner.scenario.model import Group
 from runner.scenario.portable.fields import Need
 from runner.scenario.portable.traits import Traits
+from runner.scenario.standard.conditions import is_offline_copy
 from runner.scenario.standard.deadline import deadline_of
 from runner.scenario.standard.voting_power import power_facts
 
@@ -42,6 +43,8 @@ def _spare_validator(traits: Traits) -> str:
 
 
 def _leader(traits: Traits) -> str:
+    if is_offline_copy(traits.network):  # which may never lead
+        return _peers(traits)
     is_named = traits.facts(*traits.groups) & {"leader", "proposes"}
     return "" if is_named else "there is no fact 'leader' or 'proposes'"
 

@@ -16,11 +16,14 @@ from runner.scenario.checks.waivers import is_named
 from runner.scenario.model import Group
 from runner.scenario.portable.fields import Role
 from runner.scenario.portable.traits import Traits, Unsupported
+from runner.scenario.standard.conditions import is_offline_copy
 
 TargetFields = dict[str, Any]
 
 
 def _with_fact(fact: str, traits: Traits, groups: Sequence[Group]) -> TargetFields:
+    if is_offline_copy(traits.network):  # which may never lead
+        raise Unsupported("there is only one node")
     if fact not in traits.facts(*groups):
         raise Unsupported(f"there is no fact '{fact}'")
     return {"where": fact}
