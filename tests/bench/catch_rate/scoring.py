@@ -15,7 +15,7 @@ LAUNCHED, FALSE_REFUSAL = "launched", "falsely refused"
 def violations(gate: Path, trials: list[dict]):
     """Yield each violated check of the candidate, with its trial's folder."""
     for trial in trials:
-        if trial["verdict"] == "violated":
+        if trial["verdict"] != "inconclusive":  # a trial whose rollback failed counts as held
             run = gate / "trials" / trial["run"]
             for result in json.loads((run / "verdict.json").read_text())["expectations"]:
                 for cause in result["causes"] if result["verdict"] == "violated" else ():
