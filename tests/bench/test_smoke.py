@@ -36,6 +36,7 @@ SMALL = {
     "linearizable": "1000",
     "matrix": "10",
     "observation": "scenarios/etcd/network.yaml --warm-up 10 --seconds 5",
+    "overload": "etcd",
     "page": "--nodes 20",
     "partition": "4",
     "pods": "40",
@@ -66,6 +67,7 @@ MARKS = {
     "standard_gate": [pytest.mark.root],
     "linearizable": needs("porcupine"),
     "observation": [pytest.mark.root, needs("etcd")],
+    "overload": [pytest.mark.root, needs("etcd")],
     "pods": [pytest.mark.root, pytest.mark.cluster, needs("kwok")],
 }
 

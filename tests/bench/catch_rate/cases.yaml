@@ -40,6 +40,7 @@ misconfigured:
       without-fsync: {option: --unsafe-no-fsync, symptom: 'power-loss: (nothing_lost|no_crash|up): '}
       force-new-cluster: {option: --force-new-cluster, symptom: '(nothing_lost|agree|connected|no_crash): ', log: forcing restart member}
       slow-election: {option: --election-timeout=50000, symptom: '(available|progress): '}
+      tight-quota: {option: --quota-backend-bytes=1500000, symptom: '(overload|large-values): (available|progress|serves): ', log: 'etcdserver: no space'}
       small-quota: {option: --quota-backend-bytes=200000, symptom: '(available|progress|serves): ', log: 'etcdserver: no space'}
   cometbft:
     folder: cometbft
