@@ -43,8 +43,9 @@ def test_a_one_way_migration_refuses_until_its_line_is_pasted(tmp_path):
 
 
 def test_a_write_that_the_candidate_lost_is_no_failure_of_the_rollback(tmp_path):
-    find = {"http": "/kv/$key", "value": "$word", "within": "2s"}
-    workload = {"rate": "10/s", "send": {"http": "/kv/$key", "post": "$word"}, "find": find}
+    key = {"http": "/kv/$key", "ports": {"api": 8000}}
+    find = key | {"value": "value == $word", "within": "2s"}
+    workload = {"rate": "10/s", "send": key | {"method": "PUT", "body": "$word"}, "find": find}
     project, ended = start(tmp_path, migrating_node.nodes("one-way", "lose=3"), workload=workload)
     assert (ended.code, statuses(project)) == (1, {}), str(ended)
     assert "failed" in {one["status"] for one in project.data["rules"] if one["rule"] == "no damage"}
