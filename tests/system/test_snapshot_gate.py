@@ -9,7 +9,7 @@ from runner.networks.snapshots import survey
 from tests.builders import archive_node
 from tests.system.conftest import seatrial
 
-pytestmark = [pytest.mark.system, pytest.mark.lab]
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(600)]
 
 BLOCK = {"ports": {"api": 8000}, "facts": {"finalized": ["height", "hash"]}}
 TIMELINE = [
