@@ -303,16 +303,26 @@ def _verify_rollback(
             # The node then never changed its version, and had nothing to roll back.
             sample = first_sample_after(index, node, t)
             unchanged = sample is not None and sample.born is not None and sample.born < start - TOLERANCE_S
-            if are_new is False and not unchanged:
+            if are_new is False and not unchanged and not _has_crashed(index, node, t):
                 return False, None, f"{node} was reported as rolled back, but {finding}"
     unreported = [node for node, t in rollback_times.items() if t is None]
     if not unreported:
         return True, max((t for t in rollback_times.values() if t is not None), default=end), ""
     problem = f"the agent did not report the rollback of {names(unreported)}"
-    # A missing report disproves the rollback only if the run went on for long enough.
-    if index.observed_until - end < GRACE_S:
+    # A missing report disproves the rollback only if the run went on for long enough. A crash of the first
+    # node ends the run while the others may still be stopping, or getting their containers.
+    due = min(
+        max(end, index.processes.stop_end(node, end - TOLERANCE_S, end + GRACE_S)) for node in unreported
+    )
+    if index.observed_until - due < GRACE_S or index.end_reason == "violated":
         return None, None, problem
     return False, None, problem
+
+
+def _has_crashed(index: JournalIndex, node: str, started: float) -> bool:
+    """Return whether a start soon ended in a crash, which a busy agent reports after the next sample."""
+    exits = (one for one in index.lifecycle_events if one["event"] == "exited" and one["node"] == node)
+    return any(started < one["t"] <= started + 2 * GRACE_S and one.get("expected") is False for one in exits)
 
 
 def _rollback_times(

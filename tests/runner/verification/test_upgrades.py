@@ -88,6 +88,12 @@ def test_node_that_is_not_rolled_back_is_not_healed():
     assert found.healed is None
 
 
+def test_node_that_is_still_stopping_does_not_disprove_its_rollback():
+    journal = started(upgraded(), 10.3, "v2").add("stopping", 20.01, node="n1", signal="term", timeout_s=60)
+    found, verdict = fault(journal)
+    assert (found.healed, verdict.exit_code != 5) == (None, True)
+
+
 def test_version_reported_by_the_node_confirms_the_upgrade():
     world = world_with_versions((0.0, "v1"), (10.8, "v2"), (20.8, "v1"))
     found, _ = fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))
