@@ -24,6 +24,7 @@ from runner.reports.formatting import format_duration
 from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S, bind
 from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import All, Expectation, Named, Scenario, That
+from runner.scenario.standard.watch import is_watch, watch_opens
 
 EVERY_S = 1.0
 """Evaluation interval for more than ``SMALL_NETWORK`` nodes. Smaller ones are evaluated at every sample."""
@@ -91,6 +92,8 @@ class ExpectationStatus:
         # Leave out windows that have not opened yet, and ``during`` windows that have closed.
         pending = [window for window in self._judge.pending(now) if window.state != "waits"]
         pending = [window for window in pending if (window.phase, window.state) != ("during", "closed")]
+        if self._scenario.watch and not self._has_watch_opened(now):
+            pending = [window for window in pending if not is_watch(self._parts[window.name])]
         self._awaited = {}
         notices = [notice for window in pending for notice in self._notices(window, now)]
         return {
@@ -100,6 +103,10 @@ class ExpectationStatus:
             "expectations": [self._row(window, now) for window in pending],
             "until": self._timeline_end(),
         }
+
+    def _has_watch_opened(self, now: float) -> bool:
+        groups = self._judge.recoveries.groups(now)
+        return not groups or now >= watch_opens(self._scenario, groups[-1].end)
 
     def _timeline_end(self) -> float | None:
         """Return where the displayed timeline ends: when the longest window after the last fault would close.
