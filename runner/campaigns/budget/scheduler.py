@@ -21,8 +21,9 @@ from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.gate.gate_file import LoadedGate
 from runner.campaigns.model import Gate, GateTrial, Series
 from runner.campaigns.scheduler import CampaignScheduler
+from runner.campaigns.trials import trial_records
 from runner.campaigns.trials.disk_space import remove_data
-from runner.campaigns.trials.history import Entry
+from runner.campaigns.trials.history import Entry, read_entry
 from runner.campaigns.trials.long_trial import LongTrial
 from runner.campaigns.trials.trial_processes import ProcessExit
 from runner.campaigns.trials.trial_progress import TrialProgress, minutes
@@ -69,6 +70,8 @@ class BudgetScheduler(CampaignScheduler):
         self._is_search_over = gate.candidate is None
         self._misfires: dict[str, int] = {}
         self._cut_off: set[GateTrial] = set()
+        self._lengthened: set[GateTrial] = set()
+        """The gate's own long trials that have outlasted its other trials."""
 
     @cached_property
     def _end_s(self) -> float:
@@ -118,6 +121,7 @@ class BudgetScheduler(CampaignScheduler):
         is_busy = any(not (trial.is_extra or self._series[trial.series].is_long) for trial in running)
         if own or is_busy or not self._may_go_on():
             return own
+        self._lengthened.update(trial for trial in running if not trial.is_extra)
         # A later choice knows more results, so none is made before a slot is free.
         if self._next is None and (self._pool.has_room() or not any(trial.is_extra for trial in running)):
             self._next = self._choose()
@@ -220,6 +224,8 @@ class BudgetScheduler(CampaignScheduler):
 
     def _on_result(self, entry: Entry) -> None:
         """An extra trial that cannot run ends no session: the gate does not need it."""
+        if entry.attempt.trial in self._lengthened and not (entry.result.counts or entry.is_interrupted):
+            entry = self._as_extra(entry)
         result, series = entry.result, entry.attempt.trial.series
         if not result.trial.is_extra:
             super()._on_result(entry)
@@ -234,3 +240,11 @@ class BudgetScheduler(CampaignScheduler):
         self._misfires[series] = 0 if has_run else self._misfires.get(series, 0) + (not is_unsupported)
         if result.unhealthy and self._remains_unhealthy(entry):
             self._end_s = 0.0
+
+    def _as_extra(self, entry: Entry) -> Entry:
+        """Keep a long trial that its length may have made inconclusive from using the gate's allowance."""
+        attempt = replace(entry.attempt, trial=replace(entry.attempt.trial, is_extra=True))
+        trial_records.write(self._folder.path / trial_records.FOLDER, attempt)
+        entry = read_entry(self._folder.path, attempt, self._gate.rules.never)
+        self._pool.history.entries[attempt.sequence] = entry
+        return entry

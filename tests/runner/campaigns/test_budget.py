@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from itertools import count
 from random import Random
 from types import SimpleNamespace
 
@@ -116,6 +117,16 @@ def test_a_launched_gate_continues_with_a_budget_until_a_repeat_is_violated(run)
     assert run(file=launched.folder)[0].decision == "do not launch"
 
 
+def test_a_lengthened_trial_that_is_inconclusive_is_repeated_without_an_allowance(run, tmp_path, monkeypatch):
+    wait, polls = ScriptedTrials.wait, count()  # the scheduler must see each trial running
+    monkeypatch.setattr(ScriptedTrials, "wait", lambda self, *_: wait(self) if next(polls) % 2 else [])
+    long = (tmp_path / "s.yaml").read_text().replace("name: crash\n", "name: long\nwatch: 5m\n", 1)
+    (tmp_path / "long.yaml").write_text(long)
+    (tmp_path / "gate.yaml").write_text("seatrial: 2\ngate: g\nscenarios: [{file: long.yaml}]\n")
+    result, extras = run("unobserved", budget="45s")
+    assert (result.exit_code, extras) == (0, [True, False])
+
+
 @pytest.mark.parametrize(("run_all", "trials"), [(False, 2), (True, 4)])
 def test_a_refused_gate_spends_its_budget_only_with_all(run, run_all, trials):
     assert len(run("held", "late", budget="40s", run_all=run_all)[1]) == trials
@@ -188,6 +199,11 @@ def test_the_search_meets_the_candidate_and_keeps_the_waivers_of_the_gates_steps
     sets = [f"{path}={value}" for path, value in search.request_on_previous(1, RunOptions()).sets.items()]
     kinds = [step.kind for step in load(tmp_path / request.scenario, sets=sets).scenario.timeline]
     assert kinds == ["restart", *(step.kind for step in scenario.timeline[1:])]
+
+
+def test_a_waiver_for_a_step_of_the_search_covers_its_later_steps(tmp_path):
+    search = search_of(tmp_path, waive={"check": "connected", "steps": "pause-6881", "reason": "why"})
+    assert "pause" in search.scenario.network.waive[0].steps
 
 
 def test_a_repeat_hits_another_node():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import replace
@@ -66,5 +67,7 @@ def _by_kind(waiver: Mapping[str, Any], scenarios: Collection[Scenario]) -> Mapp
     if not (names := as_list(waiver.get("steps", []))):
         return waiver
     kinds = [step.kind for one in scenarios for step in one.timeline if {step.name, step.kind} & {*names}]
+    # A search names its steps KIND-NUMBER, and never uses a number again.
+    kinds += (match[1] for name in names if (match := re.fullmatch(r"([a-z_]+)-\d{1,4}", str(name))))
     alike = [other for kind in kinds for other in _ALIKE.get(kind, ())]
     return {**waiver, "steps": list(dict.fromkeys([*names, *kinds, *alike]))}
