@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any
 
+from faults.upgrade import LAST_VERSION
 from runner.campaigns.budget.skipped_faults import includes, skipped_faults
 from runner.campaigns.explore.continuation import last_trial, read_earlier
 from runner.campaigns.explore.documents import with_aged_volumes
@@ -33,7 +34,7 @@ from runner.engine.run import RunOptions
 from runner.engine.trial_request import TrialRequest
 from runner.scenario.document import yaml_parser
 from runner.scenario.model import Scenario
-from runner.scenario.portable.raw_steps import LAST_VERSION, UPGRADE
+from runner.scenario.portable.raw_steps import UPGRADE
 from runner.scenario.portable.traits import Traits
 
 
