@@ -85,11 +85,13 @@ def _run_ansible(source: Path, original: Path) -> bytes:
     for name in ("ANSIBLE_CONFIG", "ANSIBLE_VAULT_PASSWORD_FILE"):
         if environment.get(name):
             environment[name] = os.path.abspath(os.path.expanduser(environment[name]))
+    # Without --output, Ansible 2.22 masks each value from an encrypted file, such as a port.
+    arguments = ["-i", str(source), "--list", "--output", "/dev/stdout"]
     try:
         # An ansible.cfg in the working directory could load plugins from the scenario's repository.
         with tempfile.TemporaryDirectory() as empty_folder:
             return subprocess.check_output(
-                [*_WITH_MEMORY_LIMIT, os.path.abspath(program), "-i", str(source), "--list"],
+                [*_WITH_MEMORY_LIMIT, os.path.abspath(program), *arguments],
                 cwd=empty_folder,
                 env=environment,
                 stdin=subprocess.DEVNULL,
