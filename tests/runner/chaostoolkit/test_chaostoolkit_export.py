@@ -32,8 +32,8 @@ SCENARIOS = sorted(
     if "\ntimeline:" in (text := p.read_text()) and not any(f" {kind}: {{" in text for kind in TIMELINE_ONLY)
     if f"{p.parent.name}/{p.stem}" not in UNSUPPORTED
 )
-WHOLE = [p for p in SCENARIOS if "\nparameters:" not in p.read_text()]
-"""Scenarios that export without loss; an experiment keeps only the value of a parameter."""
+WHOLE = [p for p in SCENARIOS if not any(key in p.read_text() for key in ("\nparameters:", " measure: "))]
+"""Scenarios that export without loss. An experiment keeps only a parameter's value, and measures nothing."""
 FOREIGN = """\
 seatrial: 2
 name: both
