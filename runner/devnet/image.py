@@ -11,6 +11,7 @@ import argparse
 import hashlib
 import io
 import json
+import os
 import platform
 import re
 import subprocess
@@ -42,7 +43,8 @@ def library() -> Iterator[Path]:
     The folders in ``LEFT_OUT``, such as tests, and the build configuration (``config-*``) are skipped.
     """
     bytecode_suffix = f".{sys.implementation.cache_tag}.pyc"
-    for root in dict.fromkeys(Path(sysconfig.get_path(part)) for part in ("stdlib", "platstdlib")):
+    # The interpreter is copied to its real path, and looks for its library from there.
+    for root in dict.fromkeys(Path(sysconfig.get_path(part)).resolve() for part in ("stdlib", "platstdlib")):
         for path in sorted(root.rglob("*")):
             relative_parts = path.relative_to(root).parts
             is_needed = LEFT_OUT.isdisjoint(relative_parts) and not relative_parts[0].startswith("config-")
@@ -54,7 +56,7 @@ def library() -> Iterator[Path]:
 def linked(programs: Sequence[Path]) -> set[Path]:
     """Return the shared libraries and dynamic loader that ``ldd`` lists for these binaries."""
     output = subprocess.run(["ldd", *map(str, programs)], capture_output=True, text=True, check=False).stdout
-    return {Path(library) for library in _LIBRARY.findall(output)}
+    return {Path(os.path.normpath(library)) for library in _LIBRARY.findall(output)}
 
 
 def contents() -> dict[str, Path]:

@@ -166,6 +166,7 @@ def test_every_fault_has_test_cases_that_cover_all_its_fields() -> None:
         given = {name for case in CASES[kind] for name in case.fields(random.Random(1))}
         own = {f.alias or name for name, f in fault.model_fields.items() if name not in Targets.model_fields}
         own -= {"graph", "upon"}  # these select the targets and the time; the agent never sees them
+        own -= {"optional"}  # only the judge reads it
         own -= {"replace"}  # it needs a deployment: see system/test_deploy.py and cluster/test_stops.py
         assert own <= given, f"{kind} is never tried with {', '.join(sorted(own - given))}"
 

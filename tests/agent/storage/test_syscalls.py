@@ -108,7 +108,7 @@ def write_under(agent, folder, write, **rule):
         "ctypes.CDLL(None).syncfs(wal)",
         "os.sync()",
         "mmap.mmap(wal, 1).flush()",
-        "os.pwritev(wal, [b'1'], 0, os.RWF_DSYNC)",
+        "ctypes.CDLL(None).pwritev2(wal, None, 0, ctypes.c_long(0), 2)",  # RWF_DSYNC, not in every Python
         "ctypes.CDLL(None).sync_file_range(wal, ctypes.c_long(0), ctypes.c_long(0), 7)",
     ],
 )

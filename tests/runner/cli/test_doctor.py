@@ -77,7 +77,7 @@ def test_doctor_works_unprivileged_with_home_unset():
     env["PYTHONPATH"] = os.pathsep.join(
         map(str, (world_readable_checkout.checkout(), world_readable_checkout.packages()))
     )
-    pythons = [sys.executable, shutil.which("python3", path="/usr/bin") or ""]
+    pythons = [os.path.realpath(sys.executable), shutil.which("python3", path="/usr/bin") or ""]
     for python in filter(None, pythons):
         argv = [python, "-c", "import sys; sys.exit(sys.version_info[:2] != tuple(map(int, sys.argv[1:])))"]
         if subprocess.run([*argv, *map(str, sys.version_info[:2])], check=False).returncode:
