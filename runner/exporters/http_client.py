@@ -16,6 +16,7 @@ import urllib.request
 from collections.abc import Iterable, Mapping
 from email.message import Message
 from email.utils import parsedate_to_datetime
+from functools import cache
 from http.client import HTTPException
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from urllib.parse import SplitResult
 from runner import input_files
 from runner.exporters.exporter import BadTarget, PermanentError, RetryableError
 from runner.redaction import REGISTRY, redact, register
+from runner.tls_context import client_context
 from runner.urls import split_url
 
 TIMEOUT_S = 10.0
@@ -39,7 +41,9 @@ class _NoRedirects(urllib.request.HTTPRedirectHandler):
         """Return None, which turns the redirect into an HTTP error."""
 
 
-_OPENER = urllib.request.build_opener(_NoRedirects)
+@cache
+def _opener() -> urllib.request.OpenerDirector:
+    return urllib.request.build_opener(_NoRedirects, urllib.request.HTTPSHandler(context=client_context()))
 
 
 class HttpStatusError(PermanentError):
@@ -78,7 +82,7 @@ def request_with_headers(
     try:
         all_headers = {"User-Agent": "seatrial", **(headers or {})}
         request = urllib.request.Request(url, body, all_headers, method=method)
-        with _OPENER.open(request, timeout=TIMEOUT_S) as response:
+        with _opener().open(request, timeout=TIMEOUT_S) as response:
             return _redacted(input_files.read_stream(response)), response.headers
     except urllib.error.HTTPError as error:
         with error:

@@ -12,6 +12,8 @@ from pathlib import Path
 import yaml
 from kubernetes import client, config, utils
 
+from runner.tls_context import client_context
+
 WITHIN_S = 120.0
 
 
@@ -25,7 +27,10 @@ class Cluster:
     @cached_property
     def api(self) -> client.ApiClient:
         """Return the official API client."""
-        return config.new_client_from_config(str(self.kubeconfig))
+        api = config.new_client_from_config(str(self.kubeconfig))
+        trusted = client_context(api.configuration.ssl_ca_cert)
+        api.rest_client.pool_manager.connection_pool_kw["ssl_context"] = trusted
+        return api
 
     @property
     def context(self) -> str:

@@ -25,6 +25,7 @@ USERS = {
 def write(folder: Path) -> None:
     """Write the ``ca``, ``server`` and ``accounts`` keys, ``tokens.csv``, and a kubeconfig for each user."""
     folder.mkdir(mode=0o700)
+    # Like the CAs of many real clusters, it has no key usage, which Python rejects by default.
     _openssl(folder, "ca", "/CN=seatrial", "basicConstraints=critical,CA:TRUE")
     names = ["localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc"]
     known = [f"DNS:{name}" for name in [*names, f"kubernetes.default.svc.{layout.DOMAIN}"]]

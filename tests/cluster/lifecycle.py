@@ -246,6 +246,7 @@ def _api_get(path: str) -> bytes:
     given: dict[str, Any] = json.loads(layout.KUBECONFIG.read_text())
     token = given["users"][0]["user"]["token"]
     trusted = ssl.create_default_context(cadata=_authority(given))
+    trusted.verify_flags &= ~ssl.VERIFY_X509_STRICT
     request = urllib.request.Request(layout.API + path, headers={"Authorization": f"Bearer {token}"})
     with urllib.request.urlopen(request, timeout=5, context=trusted) as response:
         body: bytes = response.read()

@@ -24,6 +24,7 @@ from runner.networks.inventory.allowlist import Machine, to_host_name
 from runner.networks.inventory.config import ConsulService
 from runner.networks.inventory.host import InventoryError
 from runner.redaction import REGISTRY
+from runner.tls_context import client_context
 
 TIMEOUT_S = 10
 TRIES, AGAIN_S = 4, 1.0
@@ -182,7 +183,7 @@ def _tls_context() -> ssl.SSLContext:
     )
     variables = "CONSUL_CACERT or CONSUL_CAPATH"  # the ones to blame if the next step fails
     try:
-        context = ssl.create_default_context(cafile=ca_file, capath=ca_folder)
+        context = client_context(ca_file, ca_folder)
         variables = "CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY"
         if certificate:
             # The empty password keeps OpenSSL from prompting for that of an encrypted key.

@@ -21,6 +21,7 @@ from runner.networks.base import NetworkError
 from runner.networks.kubernetes.formatting import strip_errno
 from runner.networks.kubernetes.kubeconfig import configuration, location
 from runner.networks.kubernetes.retry import Backoff
+from runner.tls_context import client_context
 
 RIGHTS_ADVICE = "'seatrial kube plan-rights --help' shows how to print the required manifests"
 PAGE = 500
@@ -83,6 +84,11 @@ class Cluster:
         from kubernetes.client.rest import RESTClientObject
 
         self._http = RESTClientObject(self._config).pool_manager
+        if self._config.verify_ssl and self._config.ssl_ca_cert:
+            try:
+                self._http.connection_pool_kw["ssl_context"] = client_context(self._config.ssl_ca_cert)
+            except OSError as error:
+                raise self._unreachable_error(error) from None
 
     # -- objects
 
