@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from faults.node_pool import NodeInfo
+from faults.upgrade import FIRST_VERSION
 from runner.campaigns.gate import folder
 from runner.campaigns.gate.candidate.regressions import compare
 from runner.campaigns.gate.candidate.scope import standard_gate, standard_scenarios
@@ -102,7 +103,9 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
     for series in loaded.gate.series:
         scenario, running, met = loaded.scenarios[series.name], {}, {}
         for one in occurrences(scenario, seed):
-            if one.fault.kind == "upgrade":
+            if getattr(one.fault, "to", "") == FIRST_VERSION:
+                assert one.chosen.targets == tuple(node.name for node in nodes_of(scenario.network))
+            elif one.fault.kind == "upgrade":
                 assert not met or series.compares
                 running |= dict.fromkeys(one.chosen.targets, one.fault.to)
             else:
@@ -113,7 +116,7 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
         assert all(met.values()) or series.compares, series.name
         if series.name == "resync":
             wiped = [step.fault.of[0] for step in scenario.timeline if getattr(step.fault, "wipe", False)]
-            assert sorted(node[:-1] for node in wiped) == sorted({node[:-1] for node in wanted})
+            assert sorted(node[:-1] for node in set(wiped)) == sorted({node[:-1] for node in wanted})
         previous = scenario_of(replace(series, role="previous"))
         kinds = [step.kind.replace("upgrade", "restart") for step in scenario.timeline]
         assert [step.kind for step in previous.timeline] == kinds
@@ -141,8 +144,9 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
         tmp_path, units={"epoch": "20s"}, operations=OPERATIONS, workload={"send": "cometbft", "rate": "5/s"}
     )
     assert set(standard_scenarios()) - set(scenario_names(loaded.scenarios)) == {"replace-containers"}
-    for name in ("pause-leader", "crash-f", "membership", "epoch", "resync"):
-        _, first, others, *_ = occurrences(loaded.scenarios[name], 1)
+    for name in ("pause-leader", "interrupted-migration+crash-f", "membership", "epoch", "resync"):
+        planned = occurrences(loaded.scenarios[name], 1)
+        _, first, others, *_ = (one for one in planned if one.kind != "interrupt_start")
         assert set(first.chosen.targets).isdisjoint(others.chosen.targets)
     assert occurrences(loaded.scenarios["pause-leader"], 1)[1].chosen.targets == ("n1",)
     assert loaded.scenarios["membership"].timeline[1].fault.operation == "exit"

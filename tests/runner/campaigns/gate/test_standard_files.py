@@ -51,6 +51,8 @@ STEPS = {
     "membership": "leave leave-others",
     "epoch": "crash crash-others",
     "slow-links": "slow",
+    "large-values": "",
+    "overload": "",
 }
 """The released scenarios, with their steps on the complete network. Add to these, but never rename one."""
 
