@@ -15,7 +15,7 @@ from faults.agent.workload import number_ranges
 from faults.agent.workload.connection_pool import Pool
 from faults.agent.workload.keys import Key, stream_prefix
 from faults.agent.workload.large_values import MAX_RESPONSE_BYTES
-from faults.agent.workload.outcomes import DONE, UNKNOWN, Outcome, ResponseClassifier, signature
+from faults.agent.workload.outcomes import DONE, REFUSED, UNKNOWN, Outcome, ResponseClassifier, signature
 from faults.agent.workload.overload.ramp import Ramp
 from faults.agent.workload.transports import Done, Transport
 
@@ -145,9 +145,9 @@ class RisingReads:
         self._pools[query.endpoint].ask(number, query.data, until)
 
     def _on_response(self, number: int, at: float, status: int, body: bytes) -> None:
-        self._settle(
-            number, at, self._classifier.judge(status, body if len(body) < _MAX_ERROR_BYTES else b"")
-        )
+        outcome = self._classifier.judge(status, body if len(body) < _MAX_ERROR_BYTES else b"")
+        is_answer = outcome[0] == REFUSED and status // 100 == 2  # such as the result false of eth_syncing
+        self._settle(number, at, DONE if is_answer else outcome)
 
     def _on_failure(self, number: int, was_sent: bool, reason: str) -> None:
         self._settle(number, monotonic(), (UNKNOWN, reason))
