@@ -15,6 +15,7 @@ FEATURE_MODULES = {
     "runner/judge/standard/derivation.py": {"IntervalPredicate"},
     "runner/judge/figures/propagation.py": {"Propagates"},
     "runner/scenario/timeline/twin_steps.py": {"Twins"},
+    "runner/scenario/timeline/rollbacks.py": {"Upgrade"},
     "runner/scenario/checks/waivers.py": {"Twins"},
     "runner/scenario/networks/versions.py": {"Upgrade"},
 }

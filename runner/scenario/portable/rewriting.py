@@ -31,7 +31,10 @@ def validate_fitted(assembly: Assembly, validate: Validator) -> tuple[Scenario |
         replace(assembly, document=replace(document, data=network_only), overridden=[("timeline",)])
     )
     steps = document.data.get("timeline", [])
-    if base is None or own.found or not (isinstance(steps, list) and all(isinstance(s, dict) for s in steps)):
+    has_steps = isinstance(steps, list) and all(isinstance(step, dict) for step in steps)
+    if base and own.found and has_steps and any("only_if" in step for step in steps):
+        return None, own  # a step that this network would leave out could cause false errors
+    if base is None or own.found or not has_steps:
         # This only looks for further problems. A scenario never runs without its portable keys.
         _, report = validate(replace(assembly, document=_stripped(replace(document, problems=own.found))))
         return None, report if report.found else base_report

@@ -97,7 +97,12 @@ def test_activity_start_and_end_are_reported():
             event(ZERO + 8, "activity", status="failed", **fields),
             over,
             model(8.0, {}, "y"),
-            event(ZERO + 9, "activity", status="succeeded", **{**fields, "trial": None, "of": "rollback"}),
+            event(
+                ZERO + 9,
+                "activity",
+                status="succeeded",
+                **{**fields, "trial": None, "of": "rollback", "why": ""},
+            ),
         ]
     )
     assert [line.strip() for line in lines[2:]] == [

@@ -64,6 +64,7 @@ NOT_APPLIED = {
     "VERTEX: NEIGHBOURS",
     "'twins' needs 'driver: local'",
     "this needs 'driver: local'",
+    "it needs 'driver: local'",
     "given a data folder",
     "with 'save: §'",
     # A warning, and a message that another one replaces.

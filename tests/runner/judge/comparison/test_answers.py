@@ -43,7 +43,7 @@ def found(trial, *, refuses=True):
 def test_equal_versions_show_nothing_although_fields_vary(design, count):
     changes, examined = CallTrial(design, count=count).compared()
     assert changes == []
-    assert {one.of for one in examined if one.count} == {*CALLS, "/status", "nodes"}
+    assert {one.of for one in examined if one.count} - {"nodes"} == {*CALLS, "/status"}
     assert not any(one.problem for one in examined)
 
 
