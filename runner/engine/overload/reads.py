@@ -24,24 +24,25 @@ Facts = Mapping[str, Mapping[str, Any]]
 
 
 class OverloadReads:
-    """All steps of a run send the same calls with the same arguments, from before any overload."""
+    """All steps of a run send their calls with the same arguments, from before any overload."""
 
     def __init__(self, scenario: Scenario) -> None:
         self._scenario = scenario
-        self._calls: dict[str, list[tuple[GroupCall, Mapping[str, Any]]]] | None = None
+        self._arguments: dict[str, Arguments] = {}
+        """By group."""
+        self._calls: dict[str, list[tuple[GroupCall, Mapping[str, Any]]]] = {}
         """Node → each call with the values of its arguments."""
 
     def choose(self, client: CallClient, facts: Facts, writes: Mapping[str, tuple[str, int]]) -> None:
-        """Try each group's calls at one node, unless that is done. Blocks."""
-        if self._calls is not None:
-            return
-        chosen: dict[str, list[tuple[GroupCall, Mapping[str, Any]]]] = {}
+        """Try each group's calls at one node. Blocks.
+
+        Each step does so again: a call about state that has since been pruned would lower the peak.
+        """
         for group in (one for one in self._scenario.network.groups if not one.helper):
             if nodes := [node for node in group.members if node in facts]:
                 height = Finality(self._scenario, group).final([facts[node] for node in nodes])
-                answered = self._answered(client, group, nodes[0], facts, Arguments(max(1, height), writes))
-                chosen |= dict.fromkeys(nodes, answered)
-        self._calls = chosen
+                block = self._arguments.setdefault(group.name, Arguments(max(1, height), writes))
+                self._calls |= dict.fromkeys(nodes, self._answered(client, group, nodes[0], facts, block))
 
     def _answered(
         self, client: CallClient, group: Group, node: str, facts: Facts, block: Arguments
@@ -63,7 +64,7 @@ class OverloadReads:
     ) -> OverloadResult:
         """Raise the rate of the chosen calls for this long. Blocks, and raises LinkError."""
         streams = []
-        for node, calls in (self._calls or {}).items():
+        for node, calls in self._calls.items():
             entries = []
             for call, values in calls if node in running else ():
                 with suppress(CredentialUnavailable, UnknownVariable, ValueError):

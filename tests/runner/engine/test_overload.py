@@ -7,7 +7,9 @@ import pytest
 
 from faults.fields import Duration, Targets
 from runner.engine.overload import read_back as reading
+from runner.engine.overload.reads import OverloadReads
 from runner.engine.overload.templates import with_large_values, with_unique_keys
+from runner.scenario import load
 from runner.scenario.workloads.workload import load_preset
 from runner.scenario.workloads.workload_request import request_text
 from runner.workload.config import Workload
@@ -30,10 +32,10 @@ def workload(name):
     ],
 )
 def test_each_preset_can_carry_a_large_value(preset, grows):
-    load, variable = with_large_values(with_unique_keys(workload(preset)))
+    adapted, variable = with_large_values(with_unique_keys(workload(preset)))
     assert variable == grows
-    assert ("$word" in request_text(load.send)) == (grows == "word")
-    assert "$value" not in request_text(load.send)
+    assert ("$word" in request_text(adapted.send)) == (grows == "word")
+    assert "$value" not in request_text(adapted.send)
 
 
 def test_lookup_expects_the_value_that_grows():
@@ -67,3 +69,27 @@ def test_backlog_that_outlasts_the_wait_is_unknown(monkeypatch):
 def test_incomplete_lookup_loses_only_the_keys_that_the_node_denied():
     result = read_back(("0-2", {"result": "timeout", "missing": [{"0": "3"}]}))
     assert (result["lost"]["count"], result["unread"]) == (1, {"n1": "timeout"})
+
+
+def test_each_step_sends_only_the_calls_that_are_still_answered(tmp_path):
+    (tmp_path / "s.yaml").write_text(
+        "seatrial: 2\ntimeline: [{overload: rate}]\n"
+        "network:\n  driver: local\n  nodes: {count: 1, run: [sh]}\n"
+        "  observe: {http: /status, ports: {api: 80}, facts: {height: height}}\n"
+        "  calls: {state: {http: /state/$height, about: state}}\n"
+    )
+    pruned, sent = set(), []
+    client = Fake(
+        send=lambda requests, _: [
+            ({"status": 404 if one.call.call.name in pruned else 200, "body": "{}"}, 0.0) for one in requests
+        ],
+        entry=lambda _, request, __: {request.call.call.name: request.values},
+    )
+    agents = Fake(ask=lambda *_, streams, **__: sent.append(streams[0]["calls"]) or {})
+    reads = OverloadReads(load(tmp_path / "s.yaml").scenario)
+    for height, gone in ((20, ""), (40, ""), (60, "state")):
+        pruned.add(gone)
+        facts = {"n1": {"height": height}}
+        reads.choose(client, facts, {})
+        reads.rise(agents, client, facts, facts, 1.0)
+    assert sent == [[{"state": {"height": 14}}, {"/status": {}}]] * 2 + [[{"/status": {}}]]
