@@ -22,7 +22,7 @@ from runner.scenario.timeline.request_steps import read_request
 
 STEP_KEYS = frozenset(keys_of(StepFields))
 FIRST_STEP_AT = Moment("steady", plus=Duration(1))
-TIMELINE_ONLY = frozenset({"request", "twins"})
+TIMELINE_ONLY = frozenset({"overload", "request", "twins"})
 """Steps that are prepared before the network starts, so they cannot be injected later."""
 _NOT_STEPS = {
     **dict.fromkeys(
