@@ -29,7 +29,8 @@ UNSUPPORTED = {
 SCENARIOS = sorted(
     p
     for p in (ROOT / "scenarios").rglob("*.yaml")
-    if "\ntimeline:" in (text := p.read_text()) and not any(f" {kind}: {{" in text for kind in TIMELINE_ONLY)
+    if "\ntimeline:" in (text := p.read_text())
+    and not any(f"{before}{kind}: {{" in text for kind in TIMELINE_ONLY for before in " {")
     if f"{p.parent.name}/{p.stem}" not in UNSUPPORTED
 )
 WHOLE = [p for p in SCENARIOS if not any(key in p.read_text() for key in ("\nparameters:", " measure: "))]
