@@ -7,7 +7,7 @@ the faults that a correct system need not survive are left out.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any
@@ -46,15 +46,6 @@ class _Queue(ScheduleQueue):
 
     def _aged(self, schedule: Schedule) -> Schedule:
         return schedule
-
-    def _ordered(self, rounds: Sequence[Schedule]) -> list[Schedule]:
-        """Begin with a power loss, if there is one: the kernel soon flushes what a start left unsynced."""
-        ordered = super()._ordered(rounds)
-        outages = (
-            r for r in ordered if r not in self._final and any(map(cuts_power, map(self._space.written, r)))
-        )
-        first = next(outages, None)
-        return sorted(ordered, key=lambda steps: steps is not first)
 
 
 @dataclass(kw_only=True)
@@ -156,8 +147,7 @@ class GateSearch(Search):
         return TrialRequest(str(file), str(self.folder / TRIALS), options, sets={"timeline": timeline})
 
     def _scenario_for(self, schedule: Schedule) -> Scenario:
-        """What the previous version left unsynced at its first start is no fault of the candidate."""
+        """As in the gate's own power loss, the files of a node's first start have long been flushed."""
         if not any(cuts_power(self.space.written(step)) for step in schedule):
             return self.scenario
-        scenario = with_power_loss_terms(self.scenario, self.gate_scenarios)
-        return with_aged_volumes(scenario) if self.prelude else scenario
+        return with_aged_volumes(with_power_loss_terms(self.scenario, self.gate_scenarios))
