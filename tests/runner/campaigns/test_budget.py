@@ -14,6 +14,7 @@ from runner.campaigns import scheduler
 from runner.campaigns.budget.repeats import fresh_seed
 from runner.campaigns.budget.search import GateSearch
 from runner.campaigns.budget.time_spent import covered_s
+from runner.campaigns.explore.documents import SYNC_START_UP_FILES
 from runner.campaigns.explore.hazards import labels_of
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.extra_trials import SEARCH
@@ -204,6 +205,15 @@ def test_the_search_meets_the_candidate_and_keeps_the_waivers_of_the_gates_steps
 def test_a_waiver_for_a_step_of_the_search_covers_its_later_steps(tmp_path):
     search = search_of(tmp_path, waive={"check": "connected", "steps": "pause-6881", "reason": "why"})
     assert "pause" in search.scenario.network.waive[0].steps
+
+
+def test_the_search_flushes_the_files_of_a_first_start_before_a_power_loss(tmp_path, monkeypatch):
+    monkeypatch.setattr("runner.campaigns.budget.search.cuts_power", lambda step: True)
+    search = search_of(tmp_path, nodes={"count": 3, "run": ["true", "$data"]})
+    search.begin(600)
+    request = search.next_request(GateTrial(SEARCH.name, 1))
+    setup = load(tmp_path / request.scenario, allow_exec=True).scenario.resolved["network"]["setup"]
+    assert [step["run"] for step in setup] == [step["run"] for step in SYNC_START_UP_FILES]
 
 
 def test_a_repeat_hits_another_node():
