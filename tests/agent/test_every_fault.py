@@ -191,7 +191,7 @@ ALL = [
         kind,
         case,
         id=f"{kind}-{number}-{network_kind}",
-        marks=[pytest.mark.full] if number > (0 if network_kind == "found" else 1) else [],
+        marks=[pytest.mark.full] if number else [],
     )
     for kind, cases in CASES.items()
     for number, case in enumerate(cases)

@@ -21,7 +21,7 @@ from tests.builders.cgroups import groups
 from tests.external_network import ExternalNetwork, differences
 from tests.kernel_snapshot import snapshot
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 
 LIMITS = {"n1": {"cpu": 0.2, "memory": 1 << 28}}
 MARK = "seatrial."

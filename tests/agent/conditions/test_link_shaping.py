@@ -28,7 +28,7 @@ from tests.builders.agent_lab import Lab, answers, host_pid, inside, started_as,
 from tests.builders.udp_stream import Arrivals, ahead_of_other_tests, stream
 from tests.kernel_snapshot import Snapshot, difference, snapshot
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 
 PORT = 7000
 LATE_S = 0.05

@@ -29,7 +29,7 @@ from tests.builders.agent_lab import wait_for
 from tests.builders.udp_stream import Arrivals, ahead_of_other_tests, stream
 from tests.external_network import ExternalNetwork, differences
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 PORT = 7100
 ONLY_RATES = ShapingSupport(netem="", htb="", nfqueue="", queue="", mixes=True)
 """As if this kernel had netem: conditions that are nothing but a low rate need none."""

@@ -20,7 +20,7 @@ from tests.builders.agent_client import Refused
 from tests.builders.agent_lab import cuts, wait_for
 from tests.external_network import ExternalNetwork, differences
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 
 FAMILY = nft.NFPROTO_INET
 BEATS = 9

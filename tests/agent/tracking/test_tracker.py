@@ -17,7 +17,7 @@ from tests.agent.host_agent_client import FoundAgent, halves
 from tests.builders.agent_lab import alive, cuts, wait_for
 from tests.external_network import ExternalNetwork, differences
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.full]
 
 HOUR_NS = 3600 * 10**9
 

@@ -15,6 +15,7 @@ def test_failure_of_any_file_write_never_makes_a_gate_pass_wrongly(tmp_path):
     assert len(list(histories(tmp_path, 1))) > 20
 
 
+@pytest.mark.full
 def test_randomly_crashed_and_resumed_sweep_loses_no_trial_and_never_succeeds_without_evidence(tmp_path):
     assert {sampled(tmp_path, seed, SweepHistory) for seed in range(40)} >= {0, 4}
 

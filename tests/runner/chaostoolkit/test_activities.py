@@ -12,7 +12,7 @@ import pytest
 
 from tests.runner.chaostoolkit.conftest import EXTENSIONS, all_exit, runs, sample_activity
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.full]
 
 
 def program_at(path: str) -> dict[str, Any]:

@@ -12,7 +12,8 @@ from runner.scenario import load
 from tests.builders.journals import Journal, World
 from tests.builders.polled_chains import PolledChains
 
-pytestmark = [pytest.mark.long, pytest.mark.parametrize("seed", range(5))]
+SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.full) for seed in range(1, 5))]
+pytestmark = [pytest.mark.long, pytest.mark.parametrize("seed", SEEDS)]
 
 KILLED, BACK, END = 12.1, 14.1, 30.0
 ALL = ("n1", "n2", "n3")

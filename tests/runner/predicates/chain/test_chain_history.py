@@ -17,6 +17,11 @@ pytestmark = pytest.mark.long
 HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
 
 
+def seeds(count):
+    """The first ten run in ``.ci/run``."""
+    return [pytest.param(seed, marks=[pytest.mark.full] if seed >= 10 else []) for seed in range(count)]
+
+
 def result(chains, expression, since=0.0, phase="always", begun=3.2):
     history = History()
     nodes = [{"name": n, "group": "g", "index": i} for i, n in enumerate(chains.names)]
@@ -209,7 +214,7 @@ def test_a_rewind_below_the_first_observed_height_is_a_reorg(depth, speed):
     assert result(rewound(depth, True, speed).run(12), "reorg_depth <= 3") is VIOLATED
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", seeds(60))
 def test_the_bounds_of_a_reorg_contain_its_depth(seed):
     rng = Random(seed)
     first, rate, at = rng.choice([8, 20, 700]), rng.choice([0, 1, 6]), rng.choice([1, 2, 6])
@@ -237,7 +242,7 @@ def test_the_bounds_of_a_reorg_contain_its_depth(seed):
     assert result(chains, f"reorg_depth <= {depth}") is not VIOLATED
 
 
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", seeds(60))
 def test_a_reorg_between_the_responses_of_one_sample_keeps_its_depth(seed):
     rng = Random(seed)
     rate, at, depth = rng.choice([0.5, 1, 2, 6]), rng.uniform(8, 10), rng.choice([1, 2, 3, 5, 12])
@@ -330,7 +335,7 @@ def test_a_node_is_undecided_if_the_last_audit_finds_a_reorg_that_it_cannot_meas
     assert {node.verdict for node in claim.nodes.values()} == {"unknown"}
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", seeds(30))
 def test_routine_reorgs_do_not_excuse_a_deep_one_at_the_end_of_a_run(seed):
     rng = Random(seed)
     usual, last_at = rng.choice([1, 2, 3, 5]), rng.choice([19.2, 19.7, 20.2])
