@@ -6,16 +6,16 @@ This module runs the steps in order and stores their output. The driver decides 
 from __future__ import annotations
 
 import shutil
-import threading
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
-from concurrent.futures import Future, wait
+from concurrent.futures import wait
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 from faults.agent.disks.data_folder import copy, copy_file
 from faults.fields import Targets, has_selector
+from runner import daemon_threads
 from runner.networks import command_variables, node_secrets
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
@@ -197,15 +197,7 @@ class SetupRunner:
 
 def in_thread[Result](work: Callable[[], Result], meanwhile: Meanwhile) -> Result:
     """Do slow work on files, and call ``meanwhile`` often. If that raises, the work is abandoned."""
-    done = Future[Result]()
-
-    def run() -> None:
-        try:
-            done.set_result(work())
-        except Exception as error:  # raised again in the caller's thread
-            done.set_exception(error)
-
-    threading.Thread(target=run, name="set-up", daemon=True).start()
+    done = daemon_threads.start("set-up", work)
     while not wait([done], PAUSE_S).done:
         meanwhile()
     return done.result()

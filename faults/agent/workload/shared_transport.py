@@ -9,7 +9,7 @@ from faults.agent.workload.outcomes import Outcome
 from faults.agent.workload.request_template import RandomWords
 
 GUEST = -1
-"""The stream index by which the client's outcomes of such writes are told from those of its own."""
+"""The stream index that distinguishes such writes from the client's own."""
 
 Write = Callable[[Key, bytes, bytes, float], None]
 """Sends a write with its identity, key, word and deadline."""

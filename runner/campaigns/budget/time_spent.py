@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from contextlib import suppress
 from datetime import datetime
-from math import inf
 from pathlib import Path
 
 from runner.campaigns.trials.history import History
 from runner.campaigns.trials.trial_records import TRIALS
+from runner.evidence.findings.spans import Spans
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 
@@ -27,8 +27,4 @@ def time_spent_s(folder: Path, history: History) -> float:
 
 def covered_s(periods: Iterable[tuple[float, float]]) -> float:
     """Return the length of the union of some periods."""
-    total, reached = 0.0, -inf
-    for start, end in sorted(periods):
-        total += max(0.0, end - max(start, reached))
-        reached = max(reached, end)
-    return total
+    return Spans(periods).total

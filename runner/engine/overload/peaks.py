@@ -27,5 +27,6 @@ def peak_of(reports: Collection[Report]) -> Peak:
     width = max(1, len(rates) // 2)
     rate = max((fmean(rates[start : start + width]) for start in range(len(rates) - width + 1)), default=0.0)
     limits = Counter(one["limit"] for one in reports)
-    limit = "node" if 2 * limits["node"] >= len(reports) else max(("cpu", "window"), key=limits.__getitem__)
-    return {"rate": round(rate, 1), "limit": limit}  # type: ignore[typeddict-item]
+    if 2 * limits["node"] >= len(reports):
+        return {"rate": round(rate, 1), "limit": "node"}
+    return {"rate": round(rate, 1), "limit": "cpu" if limits["cpu"] >= limits["window"] else "window"}

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from contextlib import suppress
@@ -11,6 +10,7 @@ from pathlib import Path
 from typing import Protocol
 
 from faults.overload import Overload
+from runner import daemon_threads
 from runner.engine.activity_process import Reply
 from runner.engine.calls.client import CallClient
 from runner.engine.interfaces import EventLoop
@@ -75,9 +75,11 @@ class OverloadSteps:
         def run() -> list[OverloadResult]:
             if fault.raises == "rate":
                 self._reads.choose(client, facts, writes)
-            return [future.result() for future in [_in_thread(job) for job in jobs]]
+            return [future.result() for future in [daemon_threads.start("overload", job) for job in jobs]]
 
-        self._running[_in_thread(run)] = partial(self._finish, occurrence, fault, now, seconds, then)
+        self._running[daemon_threads.start("overload", run)] = partial(
+            self._finish, occurrence, fault, now, seconds, then
+        )
 
     def _writes(
         self, agents: Agents, name: str, fault: Overload, running: set[str], seconds: float
@@ -150,17 +152,3 @@ class OverloadSteps:
             self._agents.ended.set()
             self._running.clear()
             self._relieve()
-
-
-def _in_thread[Result](work: Callable[[], Result]) -> Future[Result]:
-    """An executor would keep the process from exiting while a request waits."""
-    future = Future[Result]()
-
-    def run() -> None:
-        try:
-            future.set_result(work())
-        except Exception as error:  # raised again in the engine's thread
-            future.set_exception(error)
-
-    threading.Thread(target=run, name="overload", daemon=True).start()
-    return future
