@@ -3,8 +3,9 @@
 When started by path, the agent needs no installation and no environment variables, so any of the host's
 interpreters can run it. ``-I -S`` saves a few milliseconds of start-up.
 
-- ``[--state DIR] [--within RUN]``: run a local agent in new namespaces, on stdin and stdout, until EOF. DIR
-  holds the undo records of changes that outlive the namespaces. RUN is the folder of the nodes' data.
+- ``[--state DIR] [--within RUN] [--project FOLDER]``: run a local agent in new namespaces, on stdin and
+  stdout, until EOF. DIR holds the undo records of changes that outlive the namespaces. RUN is the folder of
+  the nodes' data, and FOLDER is their working directory.
 - ``attach --state DIR --run ID [--owner TEXT]``: relay stdin and stdout to this host's daemon, starting the
   daemon if necessary.
 - ``heal --state DIR [--within RUNS]``: apply the undo records in DIR and print the result as JSON; with RUNS,
@@ -51,7 +52,7 @@ def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
     if len(arguments) % 2:
         raise ValueError
     options = dict(zip(arguments[::2], arguments[1::2]))
-    unknown = options.keys() - {"--state", "--run", "--owner", "--within"}
+    unknown = options.keys() - {"--state", "--run", "--owner", "--within", "--project"}
     if command not in _REQUIRED_OPTIONS or unknown or not _REQUIRED_OPTIONS[command] <= options.keys():
         raise ValueError
     return command, options
@@ -77,7 +78,7 @@ def _attach(folder: str, run: str, owner: str) -> int:
     return 0
 
 
-def _lab(state: str | None, run_folder: str | None) -> int:
+def _lab(state: str | None, run_folder: str | None, project: str) -> int:
     """Run a local agent in new namespaces. Return an exit code only if the state folder is unusable."""
     from functools import partial
 
@@ -90,7 +91,7 @@ def _lab(state: str | None, run_folder: str | None) -> int:
     except FolderError as problem:
         _print_error(str(problem))
         return FORBIDDEN
-    boot(partial(serve, folder=folder.path if folder else None), folder, run_folder)
+    boot(partial(serve, folder=folder.path if folder else None), folder, run_folder, project)
 
 
 def _heal(folder: str, within: str | None) -> int:
@@ -125,7 +126,7 @@ def main() -> None:
     state = options.get("--state")
     # The other commands require ``--state``, so the test for None only narrows the type.
     if command == "lab" or state is None:
-        sys.exit(_lab(state, options.get("--within")))
+        sys.exit(_lab(state, options.get("--within"), options.get("--project", "/")))
     if command == "attach":
         sys.exit(_attach(state, options["--run"], options.get("--owner", "")))
     sys.exit(_heal(state, options.get("--within")))

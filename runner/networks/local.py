@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 import runner
+from faults.agent.host import temp_folders
 from faults.fault import ChoiceError, NodeInfo, Pool
 from faults.fields import Targets
 from faults.select import select
@@ -77,7 +78,7 @@ class LocalDriver:
         self._build_topology()
         log_path = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run, folder)
-        self._agent, read_fd, write_fd = _start_agent(self._state, self._run, log_path)
+        self._agent, read_fd, write_fd = _start_agent(self._state, self._run, self._base.resolve(), log_path)
         # A fleet connects the runner to its agents. Here, one agent on this host has all nodes.
         self.link = Fleet(on_event)
         self.link.place({node.name: HOST for node in self.nodes})
@@ -194,10 +195,12 @@ class LocalDriver:
     def readable_path(self, path: Path) -> Path:
         """Return the path at which the runner can read a node's file. Raises OSError.
 
-        A volume or overlay is mounted only in the mount namespace of the agent's PID 1, its only child.
+        Volumes, overlays and the private temporary folders are mounted only in the mount namespace of the
+        agent's PID 1, its only child.
         """
         is_mounted = any(path.is_relative_to(self.data_of(node)) for node in self._mounted)
-        return self._in_agents_mounts(path) if is_mounted else path
+        is_private = is_mounted or temp_folders.is_private(path, str(self._base.resolve()))
+        return self._in_agents_mounts(path) if is_private else path
 
     def _in_agents_mounts(self, path: Path) -> Path:
         if self._agent is None:
@@ -498,7 +501,7 @@ class LocalDriver:
 
 
 def _start_agent(
-    state_folder: Path | None, run: Path, log_path: Path
+    state_folder: Path | None, run: Path, project: Path, log_path: Path
 ) -> tuple[subprocess.Popen[bytes], int, int]:
     """Start the agent; return its process, a descriptor to read from it, and a descriptor to write to it.
 
@@ -510,7 +513,17 @@ def _start_agent(
     with log_path.open("wb") as log:
         # -E and -s make Python ignore the user's PYTHON* variables and site-packages.
         agent = subprocess.Popen(
-            [sys.executable, "-E", "-s", str(AGENT), *state_args, "--within", str(run)],
+            [
+                sys.executable,
+                "-E",
+                "-s",
+                str(AGENT),
+                *state_args,
+                "--within",
+                str(run),
+                "--project",
+                str(project),
+            ],
             stdin=agent_stdin,
             stdout=agent_stdout,
             stderr=log,

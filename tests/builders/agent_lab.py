@@ -40,7 +40,7 @@ def _above(path: str) -> Iterable[str]:
         path = os.path.dirname(path)
 
 
-def started_as(user: str) -> Agent:
+def started_as(user: str, arguments: Sequence[str] = ()) -> Agent:
     """Start an agent as ``root`` or as ``nobody`` (the current user, unless that is root)."""
     if user == "root" and os.geteuid() != 0:
         pytest.skip("needs root")
@@ -49,8 +49,8 @@ def started_as(user: str) -> Agent:
             pytest.skip("needs setpriv")
         prefix = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]
         agent = world_readable_checkout.checkout() / "faults" / "agent" / "__main__.py"
-        return Agent(prefix=prefix, python=unprivileged_python(), agent=agent)
-    return Agent()
+        return Agent(prefix=prefix, python=unprivileged_python(), agent=agent, arguments=arguments)
+    return Agent(arguments=arguments)
 
 
 def inside(namespace: int, call: Callable[[], Any]) -> Any:

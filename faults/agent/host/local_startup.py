@@ -21,11 +21,11 @@ from functools import partial
 from typing import NoReturn
 
 from faults.agent.conditions.limits.cgroups import Owner, own_ancestors, remove_owned
-from faults.agent.host import private_folders
+from faults.agent.host import private_folders, temp_folders
 from faults.agent.host.state_folder import LAB, UNDONE, FolderLocked, Lock, StateFolder, utc_timestamp
 from faults.agent.host.watchdog import undo_open
 from faults.agent.kernel import syscalls
-from faults.agent.kernel.syscalls import CLONE_NEWNET, CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWUSER
+from faults.agent.kernel.syscalls import CLONE_NEWIPC, CLONE_NEWNET, CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWUSER
 from faults.agent.undo import FILE, UndoLog
 
 FORBIDDEN = 69
@@ -43,13 +43,17 @@ class NamespacesForbidden(Exception):
 
 
 def boot(
-    agent: Callable[[bool], int], folder: StateFolder | None = None, run_folder: str | None = None
+    agent: Callable[[bool], int],
+    folder: StateFolder | None = None,
+    run_folder: str | None = None,
+    project: str = "/",
 ) -> NoReturn:
     """Run ``agent(rootless)`` inside new namespaces and exit with its result.
 
     ``folder`` holds the undo records of changes that outlive the namespaces. Records that are still open
     after PID 1 has exited are applied here. If the host does not permit the namespaces, print one line to
-    stderr and exit with ``FORBIDDEN``. Nodes can reach ``run_folder`` under any user ID.
+    stderr and exit with ``FORBIDDEN``. Nodes can reach ``run_folder`` under any user ID. With it,
+    they get their own temporary folders, unless one of those is the ``project`` folder.
     """
     with contextlib.suppress(OSError):
         os.setsid()
@@ -64,13 +68,13 @@ def boot(
         _exit_forbidden(f"{folder.name if folder else ''} is in use by another agent; use another --state")
     # Only this process keeps the write end, so PID 1 sees a hang-up when this process exits.
     alive_read_fd, alive_write_fd = os.pipe2(os.O_CLOEXEC)
-    if rootless:  # a user namespace has only one user
-        run_folder = None
-    with private_folders.opened(run_folder):
+    with private_folders.opened(None if rootless else run_folder):  # a user namespace has only one user
         init_pid = os.fork()
         if init_pid == 0:
             os.close(alive_write_fd)
-            _run_init(partial(agent, rootless), alive_read_fd, run_folder)
+            _run_init(
+                partial(agent, rootless), alive_read_fd, partial(_isolate, run_folder, project, rootless)
+            )
         os.close(alive_read_fd)
         # Only PID 1 and the agent may hold the runner's pipes: the runner detects the agent's exit by EOF.
         null_fd = os.open(os.devnull, os.O_RDWR)
@@ -79,6 +83,8 @@ def boot(
         # Wait for PID 1, then clean up what has outlived its namespaces.
         _, wait_status = os.waitpid(init_pid, 0)
     exit_code = _exit_code(wait_status)
+    if run_folder:
+        temp_folders.remove(run_folder)
     for error in remove_owned(owner, cgroups):
         sys.stderr.write(f"seatrial: {error}\n")
     if folder and lock:
@@ -169,14 +175,14 @@ def remedy(problem: OSError) -> str:
     )
 
 
-def _run_init(agent: Callable[[], int], outer_pipe_fd: int, run_folder: str | None) -> NoReturn:
+def _run_init(agent: Callable[[], int], outer_pipe_fd: int, isolate: Callable[[], None]) -> NoReturn:
     """Run as PID 1: start the agent and reap until the agent, outer process or runner exits."""
     syscalls.die_with_parent(signal.SIGKILL)
     hangup_poll = select.poll()
     hangup_poll.register(outer_pipe_fd, 0)  # an event mask of 0 reports only hang-ups and errors
     if hangup_poll.poll(0):
         os._exit(1)  # the outer process exited before PR_SET_PDEATHSIG took effect
-    _prepare_mounts(run_folder)
+    isolate()
     wakeup_read_fd, wakeup_write_fd = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
     signal.set_wakeup_fd(wakeup_write_fd, warn_on_full_buffer=False)
     # The empty handler makes each child's exit write to the wakeup pipe.
@@ -192,18 +198,27 @@ def _run_init(agent: Callable[[], int], outer_pipe_fd: int, run_folder: str | No
     os._exit(_reap(agent_pid, wakeup_read_fd, outer_pipe_fd))
 
 
-def _prepare_mounts(run_folder: str | None) -> None:
-    """Create the nodes' mount namespace, with this PID namespace's ``/proc``, or exit with ``FORBIDDEN``."""
+def _isolate(run_folder: str | None, project: str, rootless: bool) -> None:
+    """Give the nodes their own mounts, ``/proc``, IPC objects and PIDs, or exit with ``FORBIDDEN``."""
     try:
         syscalls.unshare(CLONE_NEWNS)  # the outer process keeps its original /proc
         syscalls.mount("none", "/", "none", syscalls.MS_REC | syscalls.MS_PRIVATE)
         proc_flags = syscalls.MS_NOSUID | syscalls.MS_NODEV | syscalls.MS_NOEXEC
         syscalls.mount("proc", "/proc", "proc", proc_flags)
-        if run_folder:
+        if run_folder and not rootless:
             private_folders.cover_barriers(run_folder)
+        if run_folder:
+            temp_folders.cover(run_folder, project)
     except OSError as problem:
         sys.stderr.write(f"seatrial: {remedy(problem)}\n")
         os._exit(FORBIDDEN)
+    with contextlib.suppress(OSError):  # a kernel may be built without IPC namespaces
+        syscalls.unshare(CLONE_NEWIPC)
+    # Programs name files after their PID also in shared folders, such as the JVM in /tmp/hsperfdata_USER.
+    # Parallel trials would all count from 2.
+    with contextlib.suppress(OSError, ValueError):
+        last_pid = int.from_bytes(os.urandom(4), "big") % (int(_read("/proc/sys/kernel/pid_max")) - 1) + 1
+        _write("/proc/sys/kernel/ns_last_pid", str(last_pid))
 
 
 def _reap(agent_pid: int, wakeup_read_fd: int, outer_pipe_fd: int) -> int:

@@ -13,11 +13,12 @@ import struct
 from collections.abc import Sequence
 
 CLONE_NEWNS = 0x0002_0000
+CLONE_NEWIPC = 0x0800_0000
 CLONE_NEWUSER = 0x1000_0000
 CLONE_NEWPID = 0x2000_0000
 CLONE_NEWNET = 0x4000_0000
 MS_NOSUID, MS_NODEV, MS_NOEXEC, MS_REC, MS_PRIVATE = 2, 4, 8, 0x4000, 0x40000
-MS_BIND = 0x1000
+MS_BIND, MS_MOVE = 0x1000, 0x2000
 PR_SET_PDEATHSIG = 1
 _FSCONFIG, _FSPICK = 431, 433
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
@@ -52,7 +53,7 @@ def setns(fd: int, kind: int = CLONE_NEWNET) -> None:
 def mount(source: str, target: str, kind: str, flags: int, data: str = "") -> None:
     """Call mount(2)."""
     options = data.encode() or None
-    arguments = (source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), options)
+    arguments = (os.fsencode(source), os.fsencode(target), kind.encode(), ctypes.c_ulong(flags), options)
     _check(_libc.mount(*arguments), f"mount {target}")
 
 
