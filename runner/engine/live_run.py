@@ -196,7 +196,7 @@ class LiveRun:
         self._genesis = Genesis(self.driver, self.clock, self.watch.facts)
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
-        self._calls = CallRounds(self)
+        self._calls = CallRounds(self, plan.seed)
         self._periods = Periods(self.clock, self.watch, self.write, self._calls)
         self._watch_period = WatchPeriod(self.clock, self.watch, self.write, watch_s, watch_flags)
         self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis, self._periods.postpones)

@@ -11,7 +11,10 @@ Design = Literal["periods", "halves", "rate", "size"]
 that raise the rate or the size of writes."""
 Kind = Literal["pace", "service", "cost", "leak", "peers", "answers", "errors", "metrics", "rollback"]
 Status = Literal["different", "suspected", "accepted", "listed", "same", "not compared"]
-"""``different`` refuses a release, and ``suspected`` needs another trial. The others prevent no launch."""
+"""``different`` refuses a release, and ``suspected`` needs another trial or a waiver.
+
+The others prevent no launch.
+"""
 
 
 FACTOR = 1.5
@@ -109,6 +112,8 @@ class Examined:
     of: str = ""
     count: int = 0
     problem: str = ""
+    is_required: bool = False
+    """Whether the ``problem`` prevents a launch, unless another trial compares it or a waiver accepts it."""
 
 
 @dataclass(frozen=True)

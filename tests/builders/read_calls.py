@@ -104,7 +104,7 @@ class CallTrial:
         self.scenario = network_scenario(self.count, calls=self.calls)
         self.nodes = list(self.scenario.network.groups[0].members)
         self.events, self.periods, self._upgraded_at = [], [], {}
-        rounds = group_round.GroupRounds(self.scenario, self.scenario.network.groups[0], b"salt")
+        rounds = group_round.GroupRounds(self.scenario, self.scenario.network.groups[0], b"salt", 1)
         upgraded = [[], self.nodes] if self.design == "periods" else [self.nodes[::2]] * 2
         with mock.patch.object(group_round, "time", self):
             for step, candidate in zip((None, "first", "second"), ([], *upgraded), strict=True):

@@ -56,7 +56,7 @@ class Round:
 class GroupRounds:
     """The calls of one group, with the arguments of its earlier rounds."""
 
-    def __init__(self, scenario: Scenario, group: Group, salt: bytes) -> None:
+    def __init__(self, scenario: Scenario, group: Group, salt: bytes, seed: int) -> None:
         self.group, self._salt = group, salt
         self._recordings = {call: Recording(call, salt) for call in calls_of(scenario, group)}
         self._finality = Finality(scenario, group)
@@ -65,7 +65,7 @@ class GroupRounds:
         self._new: list[Arguments] = []
         self._deadline = 0.0
         self._round: Round
-        self._old_blocks = OldBlocks(list(self._recordings))
+        self._old_blocks = OldBlocks(list(self._recordings), seed)
         self.old_block_fields: list[dict[str, Any]] = []
         """The fields of the last round's ``old_blocks`` events."""
 

@@ -116,7 +116,8 @@ class Reader:
 class OldBlocks:
     """The sample of one group, for each call that needs only a height."""
 
-    def __init__(self, calls: Sequence[GroupCall]) -> None:
+    def __init__(self, calls: Sequence[GroupCall], seed: int) -> None:
+        self._random = random.Random(seed)
         by_height = (call for call in calls if call.needs == {"height"} and not call.subscribes)
         self._calls = [call for call in by_height if call.about in ("final", "state")]
         self._samples: dict[GroupCall, _Sample] = {}
@@ -134,7 +135,7 @@ class OldBlocks:
             if (lowest := reader.lowest(call, nodes[0], highest)) is None:
                 continue
             # In a random order, a sample that the time cuts short still covers the whole chain.
-            heights = random.sample(range(lowest, highest + 1), min(HEIGHTS, highest + 1 - lowest))
+            heights = self._random.sample(range(lowest, highest + 1), min(HEIGHTS, highest + 1 - lowest))
             asks = [(height, nodes[index % len(nodes)]) for index, height in enumerate(heights)]
             within_s = FIRST_CALL_S * scale if is_first else others_s / (len(self._calls) - number)
             sample = self._samples[call] = _Sample(lowest)
@@ -146,7 +147,11 @@ class OldBlocks:
 
     def compare(self, reader: Reader, nodes: Sequence[str], highest: int) -> Iterator[dict[str, Any]]:
         """Read the sample from the candidate, once. Yield each call's part of an ``old_blocks`` event."""
-        samples, self._samples, self._is_compared = self._samples, {}, True
+        if self._is_compared:
+            return
+        # An empty sample shows the judge that a call could have been compared, and was not.
+        samples = self._samples or {call: _Sample(1) for call in self._calls[:1]}
+        self._samples, self._is_compared = {}, True
         for call, sample in samples.items():
             asks = [(height, node) for height, (node, _) in sample.answers.items() if node in nodes]
             within_s = 2 * sample.took_s + 2 * call.timeout_s

@@ -35,14 +35,14 @@ class CallContext(EventLoop, Protocol):
 class CallRounds:
     """One round at a time, with a thread for each group that has versions."""
 
-    def __init__(self, live: CallContext) -> None:
+    def __init__(self, live: CallContext, seed: int) -> None:
         self._live, self._scenario = live, live.watch.scenario
         is_measured = any(step.measure for step in self._scenario.timeline)
         groups = [
             one for one in self._scenario.network.groups if is_measured and one.versions and not one.helper
         ]
         salt = os.urandom(16)
-        self._groups = [GroupRounds(self._scenario, group, salt) for group in groups]
+        self._groups = [GroupRounds(self._scenario, group, salt, seed) for group in groups]
         self._writes = Writes()
         self._writes_from = -inf
         self._facts: Mapping[str, Mapping[str, Any]] = {}

@@ -57,7 +57,7 @@ def answer_changes(trial: ComparedTrial) -> tuple[list[Change], list[Examined]]:
         problem = f"{len(unserved)} had no arguments, or no version served them: {names}"
         examined.append(Examined(ANSWER, "calls of the preset", problem=problem))
     if not any(one.count for one in examined):
-        return changes, [Examined(ANSWER, problem="no read call was answered by both versions")]
+        examined = [Examined(ANSWER, problem="no read call was answered by both versions")]
     damage, sampled = old_block_changes(trial, calls, changes)
     return [*changes, *damage], [*examined, *sampled]
 

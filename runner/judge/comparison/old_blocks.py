@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Sequence
 
 from runner.judge.comparison.answer_values import Noise
 from runner.judge.comparison.replies import CallReplies, quoted
@@ -11,7 +11,7 @@ from runner.records.comparison import ANSWER, Change, Examined
 from runner.records.events.calls import OLD_BLOCKS, OldBlockChange, OldBlocksEvent, path_text
 
 ENOUGH = 3000
-"""A smaller sample misses damage to one block in a thousand in over 5% of trials, so it is reported."""
+"""A smaller sample misses damage to one block in a thousand in over 5% of trials, so a snapshot needs it."""
 PRUNING_SLACK = 10
 """A node that keeps a fixed number of blocks drops as many as it gains, give or take these."""
 
@@ -23,7 +23,6 @@ def old_block_changes(
     has_groups = len({event["group"] for event in trial.events["answers"]}) > 1
     by_name = {call.of: call for call in calls}
     changes: list[Change] = []
-    best: dict[str, OldBlocksEvent] = {}
     for event in trial.events["old_blocks"]:
         of = f"{event['group']}: {event['call']}" if has_groups else event["call"]
         noise = Noise(by_name[of].previous if of in by_name else ())
@@ -33,9 +32,7 @@ def old_block_changes(
             for one in event["changes"]
             if _is_damage(one, event, noise) and not _is_known(one, reported)
         )
-        if event["compared"] > best.setdefault(event["group"], event)["compared"]:
-            best[event["group"]] = event
-    return changes, _examined(trial, best)
+    return changes, list(_examined(trial))
 
 
 def _is_common(change: OldBlockChange) -> bool:
@@ -73,14 +70,27 @@ def _change(of: str, change: OldBlockChange, event: OldBlocksEvent) -> Change:
     return Change(ANSWER, of, what, path_text(change["path"]), text, refuses=True, is_certain=is_certain)
 
 
-def _examined(trial: ComparedTrial, best: Mapping[str, OldBlocksEvent]) -> list[Examined]:
-    examined = [Examined(OLD_BLOCKS, group, count=one["compared"]) for group, one in best.items()]
+def _examined(trial: ComparedTrial) -> Iterator[Examined]:
     for group in trial.scenario.network.groups:
+        events = [one for one in trial.events["old_blocks"] if one["group"] == group.name]
+        # The first call reads whole blocks. A large sample of a lighter call does not make up for it.
+        event = min(events, key=lambda one: one["about"] != "final", default=None)
+        if event:
+            yield Examined(OLD_BLOCKS, group.name, count=event["compared"])
         if not (group.snapshot and group.versions and trial.design == "periods"):
             continue
-        event, of = best.get(group.name), f"most old blocks of {group.name}"
+        of = f"most old blocks of {group.name}"
         if event is None:
-            examined.append(Examined(ANSWER, of, problem="no call by $height was answered"))
-        elif event["compared"] < min(ENOUGH, (event["highest"] + 1 - event["lowest"]) / 2):
-            examined.append(Examined(ANSWER, of, problem=f"only {event['compared']:,} could be read in time"))
-    return examined
+            yield Examined(ANSWER, of, problem="no call needs only $height")
+        else:
+            yield Examined(ANSWER, of, problem=_shortfall(event), is_required=True)
+
+
+def _shortfall(event: OldBlocksEvent) -> str:
+    needed = min(ENOUGH, (event["highest"] + 2 - event["lowest"]) // 2) or 1
+    if event["compared"] >= needed:
+        return ""
+    return (
+        f"both versions answered '{event['call']}' in time at only {event['compared']:,} of the "
+        f"{needed:,} heights needed, so a damaged history could go unseen"
+    )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from runner.campaigns.gate.comparison.changes import KINDS, Finding, pool_changes
 from runner.campaigns.gate.comparison.figures import Reading, pool_figures
@@ -21,6 +22,8 @@ from runner.records.events.calls import OLD_BLOCKS
 
 Trials = Sequence[tuple[str, TrialComparison]]
 """The name of each trial's run folder, with its comparison."""
+REQUIRED_ATTEMPTS = 2
+"""The trials that may try a comparison without which there is no launch."""
 _TITLES = {ANSWER: "read calls", ERROR_LINE: "error lines", METRIC: "metrics"}
 _ORDER = {name: position for position, name in enumerate([*MEASURES, *KINDS])}
 
@@ -73,4 +76,9 @@ def _without_finding(trials: Trials, known: set[tuple[str, str]]) -> Iterator[Co
                 kind, title = measured.kind, measured.title
             else:
                 kind, title = KINDS[one.measure], one.of or _TITLES[one.measure]
-            yield Comparison(kind, one.measure, one.of, "not compared", title, one.problem)
+            gap = Comparison(kind, one.measure, one.of, "not compared", title, one.problem)
+            if one.is_required:
+                runs = tuple(run for run, own in examined if (own.measure, own.of) == (one.measure, one.of))
+                repeat: Design | None = "periods" if len(runs) < REQUIRED_ATTEMPTS else None
+                gap = replace(gap, status="suspected", trials=runs, repeat=repeat)
+            yield gap

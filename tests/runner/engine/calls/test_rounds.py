@@ -67,7 +67,8 @@ def test_round_journals_one_event_for_each_call(request_of_monitor, monkeypatch)
             clock=SimpleNamespace(now=lambda: 4.0),
             driver=driver_of(scenario, request_of_monitor),
             write=lambda kind, **fields: events.append({"event": kind, "t": 5.0, **fields}),
-        )
+        ),
+        seed=1,
     )
     rounds.start("upgrade")
     while not rounds.poll():
