@@ -331,6 +331,8 @@ class Expectation:
     """Whether it is a standard check. ``after: faults`` then applies wherever no fault is active."""
     waivers: tuple[AppliedWaiver, ...] = field(default=(), kw_only=True)
     """The waivers that apply to a standard check in some steps only."""
+    waivers_last: bool = field(default=False, kw_only=True)
+    """Whether the targets of those steps stay exempt afterwards, as they do in a long trial."""
 
 
 class Abort(Values):

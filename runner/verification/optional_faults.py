@@ -12,14 +12,11 @@ from runner.verification.storage import TRIGGER_ADVICE
 
 _REPORT_MISSES = ("link", "clock", "fsync", "starve")
 """A failed probe or a bypass is evidence too. Any evidence of another fault shows that it triggered."""
-_TIMED = ("link", "clock")
-"""A busy host cannot time the probes of these faults. That must not void the hours of a ``watch``."""
 
 
 def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[str, Proof]:
     """Leave out the optional faults that were removed without a measured effect, unless none remains."""
     kinds = scenario.resolved.get(RESOLVED, {}).get(OPTIONAL, ())
-    kinds = [*kinds, *_TIMED] if scenario.watch else kinds
     steps = {step.name for step in scenario.timeline if not step.fault.must_trigger()}
     required = {
         name: proof

@@ -21,7 +21,7 @@ from runner.judge.windows import window_bounds
 from runner.judge.windows.frame import Frame
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver
-from runner.scenario.checks.waivers import conditions, for_steps, step_waivers, without_nodes
+from runner.scenario.checks.waivers import after_step, conditions, for_steps, step_waivers, without_nodes
 from runner.scenario.model import All, Expectation, Network, Scenario
 from runner.scenario.standard.watch import is_watch, watch_opens
 from runner.state.healthy_quorum import HealthyQuorums
@@ -79,8 +79,13 @@ def owed_recovery(
     Under a permanent fault, only a healthy quorum owes a recovery.
     """
     group = groups[-1]
-    owed = for_steps(expectation, {fault.step for fault in group.faults}, network)
-    if any(fault.permanent for one in groups for fault in one.faults):
+    faults = [fault for one in groups for fault in one.faults]
+    waived = [fault for fault in group.faults if fault.permanent or not is_watch(expectation)]
+    owed = for_steps(expectation, {fault.step for fault in waived}, network)
+    for fault in faults if expectation.waivers_last else ():
+        if "version" not in fault.claims:
+            owed = after_step(owed, fault.step, fault.targets, network)
+    if any(fault.permanent for fault in faults):
         quorum = quorums.modelled(group.end + EDGE_S)
         if not quorum.is_healthy:
             return None

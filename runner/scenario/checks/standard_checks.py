@@ -79,12 +79,20 @@ def standard_checks(scenario: Scenario) -> StandardChecks:
     expectations = [
         *expectation(STEADY, steady, phase="before", of="faults", within=steady_s),
         *expectation(
-            RECOVERY, healthy, phase="after", of="faults", within=within, hold=Duration(RECOVERY_HOLD_S)
+            RECOVERY,
+            healthy,
+            phase="after",
+            of="faults",
+            within=within,
+            hold=Duration(RECOVERY_HOLD_S),
+            waivers_last=bool(scenario.watch),
         ),
     ]
     if scenario.watch:
         lasts = [*healthy, *pace_conditions(scenario)]
-        expectations += expectation(WATCH, lasts, phase="always", tolerate=Duration(deadline.outage_s))
+        expectations += expectation(
+            WATCH, lasts, phase="always", tolerate=Duration(deadline.outage_s), waivers_last=True
+        )
     if_observed = {}
     for row in (row for row in STANDARD.values() if row.when == "always"):
         parts = [one for one in left if one.predicate.name == row.name]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
-from itertools import dropwhile
 
 from faults.fields import Targets
 from faults.twins import Twins
@@ -40,8 +39,6 @@ def waivers_of(scenario: Scenario) -> tuple[AppliedWaiver, ...]:
         steps = _covered_steps(waiver, scenario.timeline)
         if waiver.steps and (not steps or _is_undecidable(waiver, scenario.timeline)):
             continue
-        if scenario.watch and STANDARD[waiver.check].when == "recovery":
-            steps = _with_later_steps(steps, scenario.timeline)
         nodes, fact = waiver.nodes or (), waiver.fact or ""
         applied.append(
             AppliedWaiver(waiver.check, waiver.reason, source, steps, nodes, fact, waiver.line or "")
@@ -51,12 +48,6 @@ def waivers_of(scenario: Scenario) -> tuple[AppliedWaiver, ...]:
 
 def _covered_steps(waiver: Waiver, timeline: Iterable[Step]) -> tuple[str, ...]:
     return tuple(step.name for step in timeline if not {step.name, step.kind}.isdisjoint(waiver.steps or ()))
-
-
-def _with_later_steps(steps: tuple[str, ...], timeline: Sequence[Step]) -> tuple[str, ...]:
-    """The faults of a long trial meet the same processes, so what one may break stays broken."""
-    later = dropwhile(lambda step: step.name not in steps or "version" in step.fault.claims(), timeline)
-    return tuple(dict.fromkeys([*steps, *(step.name for step in later)]))
 
 
 def _is_undecidable(waiver: Waiver, timeline: Sequence[Step]) -> bool:
@@ -142,6 +133,23 @@ def for_steps(expectation: Expectation, steps: Collection[str], network: Network
     if not waivers:
         return expectation
     return replace(expectation, that=All(remaining(conditions(expectation), waivers, network)))
+
+
+def after_step(
+    expectation: Expectation, step: str, targets: Collection[str], network: Network
+) -> Expectation:
+    """Return a standard expectation without a step's targets, in the conditions that were waived for it.
+
+    A condition stays whole if no node would be left to meet it.
+    """
+    checks = conditions(expectation)
+    groups = {node: group.name for group in network.groups for node in group.members}
+    for waiver in step_waivers(expectation, [step]):
+        named = waiver.nodes or targets
+        if nodes := tuple(node for node in targets if is_named(node, groups.get(node, ""), named)):
+            narrowed = [replace(waiver, nodes=nodes)]
+            checks = [next(iter(remaining([check], narrowed, network)), check) for check in checks]
+    return replace(expectation, that=All(tuple(checks)))
 
 
 def check_waivers(

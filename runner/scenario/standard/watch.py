@@ -11,11 +11,9 @@ Time in which the host stalled does not count towards a violation, however mild 
 of the gate overloads the host, and for 8 s afterwards, none of these conditions is checked. Crashes,
 conflicts and the other checks of the whole run apply without any such allowance.
 
-A busy host may be unable to measure a link or clock fault. If the fault was seen to end, and the scenario has
-others, it is listed as not checked, and the trial can still hold.
-
-A waiver of a recovery check for a step also covers the later steps and this check, because the waived damage
-may last. That does not apply to an upgrade. Any other waiver for the last step ends when this check begins.
+The damage that a waiver of a recovery check allows in a step may last. So the step's targets stay exempt in
+the later steps and in this check, unless the step is an upgrade, or no node would be left to check. Otherwise
+a waiver for the last step ends when this check begins, unless its fault is permanent.
 """
 
 from __future__ import annotations

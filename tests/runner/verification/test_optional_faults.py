@@ -46,7 +46,7 @@ def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
     searched = SimpleNamespace(resolved={"resolved": {"optional": [kind]}}, timeline=(), watch=None)
     assert (kind in required_proofs(searched, proofs)) == is_required
     long = SimpleNamespace(resolved={}, timeline=(), watch="5m")
-    assert (kind in required_proofs(long, proofs)) == (kind != "link")
+    assert kind in required_proofs(long, proofs)
 
 
 def with_stall(journal, *, syncs, optional=True, **document):

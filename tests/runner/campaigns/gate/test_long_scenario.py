@@ -69,7 +69,7 @@ def test_its_former_name_skips_it(tmp_path):
     assert read(tmp_path, skip_if_unsupported=["relapse"]).gate.series[0].optional
 
 
-def test_damage_that_a_waiver_allows_may_outlast_the_later_steps(tmp_path):
+def test_a_waiver_covers_only_its_own_step(tmp_path):
     waive = [{"check": "connected", "steps": name, "reason": name} for name in ("upgrade", "isolation")]
     covered = {one.reason: one.steps for one in waivers_of(read(tmp_path, waive=waive).scenarios["long"])}
-    assert (covered["upgrade"], covered["isolation"]) == (("upgrade",), ("isolation", "split", "reconnects"))
+    assert (covered["upgrade"], covered["isolation"]) == (("upgrade",), ("isolation",))

@@ -99,3 +99,28 @@ def test_a_waiver_of_crashes_in_the_last_step_does_not_cover_the_watch():
 
     verdict = verdict_of(HEALTHY, crash, waive={"check": "no_crash", "steps": "split", "reason": "known"})
     assert ("no crash", "no_crash") in failed(verdict)
+
+
+def forked(node, since):
+    """One node's head is another than the others' from some time on."""
+
+    def facts(t, name):
+        return chain(4 * t) | ({"head": chain(4 * t, "x")["head"]} if name == node and t >= since else {})
+
+    return facts
+
+
+@pytest.mark.parametrize(
+    ("step", "facts", "outcome"),
+    [
+        ("crash", forked("n1", 11), "held"),
+        ("crash", forked("n2", LATE), "violated"),
+        ("split", forked("n2", LATE), "violated"),
+    ],
+    ids=["its target", "another node", "a step that hit every node"],
+)
+def test_a_waiver_of_a_recovery_goes_on_excusing_only_the_targets_of_its_step(step, facts, outcome):
+    timeline = [{"for": "1s", "kill": "n1", "name": "crash"}, *SCENARIO["timeline"]]
+    waive = {"check": "agree", "fact": "head", "steps": step, "reason": "known"}
+    verdict = verdict_of(facts, lambda one: one.kill(10.2, 11.0, ["n1"]), timeline=timeline, waive=waive)
+    assert verdict.verdict == outcome
