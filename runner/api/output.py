@@ -14,6 +14,8 @@ from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from runner.campaigns.model import Result
+from runner.campaigns.trials.rollbacks import has_failed_rollback
+from runner.reports.digest.comparisons import NO_WAY_BACK
 
 
 def note(text: str) -> None:
@@ -35,7 +37,8 @@ def trial_reporter(count: int, *, quiet: bool) -> Callable[[Result], None]:
         count += 1
         if not quiet:
             reason = f": {result.reasons[0]}" if result.reasons and result.outcome != "held" else ""
-            note(f"{count:>4}  {result.trial}: {result.outcome}{reason}")
+            outcome = NO_WAY_BACK if has_failed_rollback(result) else result.outcome
+            note(f"{count:>4}  {result.trial}: {outcome}{reason}")
 
     return report
 

@@ -66,10 +66,16 @@ def markdown_table(heading: Sequence[str], body: Sequence[Sequence[str]]) -> lis
 
 def series_table(gate: Mapping[str, Any]) -> list[tuple[str, ...]]:
     """Return ``HEADING`` and a row for each series with a result, without the columns that have no value."""
-    columns = zip(
-        HEADING, *(row(one) for one in gate["series"] if one["held"] + one["violated"]), strict=True
-    )
+    ran = (_with_failed_rollbacks(one, gate) for one in gate["series"] if one["held"] + one["violated"])
+    columns = zip(HEADING, *map(row, ran), strict=True)
     return list(zip(*(column for column in columns if set(column[1:]) != {"–"}), strict=True))
+
+
+def _with_failed_rollbacks(series: Mapping[str, Any], gate: Mapping[str, Any]) -> Mapping[str, Any]:
+    own = (one for one in gate.get("trials", ()) if one["series"] == series["name"])
+    failed = sum(comparisons.outcome_of(one, gate) == comparisons.NO_WAY_BACK for one in own)
+    counts = {"held": series["held"] - failed, "violated": series["violated"] + failed, "holds": None}
+    return {**series, **counts} if failed else series
 
 
 def blind_spots(gate: Mapping[str, Any]) -> dict[str, list[str]]:
@@ -99,7 +105,7 @@ def row(series: Mapping[str, Any]) -> tuple[str, ...]:
     """Format a series as the cells of ``HEADING``. The time is the slowest expectation's median."""
     conclusive = series["held"] + series["violated"]
     # ``holds`` is the pass rate's confidence interval, and ``before_s`` the baseline's median recovery time.
-    low, high = series["holds"]["low"], series["holds"]["high"]
+    holds = series["holds"] if conclusive > 1 else None
     recoveries = series["recoveries"].values()
     slowest = max(recoveries, key=_slowness, default=None)
     # An expectation without a median may be the slowest, unless another one missed its deadline.
@@ -110,7 +116,7 @@ def row(series: Mapping[str, Any]) -> tuple[str, ...]:
     return (
         clean(series["name"]),
         f"{series['held']} of {conclusive}",
-        f"{low:.0%}–{high:.0%}" if conclusive > 1 else "–",
+        f"{holds['low']:.0%}–{holds['high']:.0%}" if holds else "–",
         "unknown" if is_unknown else _format_recovery(slowest, "median_s", series.get("sampled_s")),
         _format_recovery(with_baseline, "before_s", series.get("sampled_s")),
     )

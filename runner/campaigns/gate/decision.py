@@ -19,6 +19,7 @@ from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.gate.waiver_state import WaiverState
 from runner.campaigns.model import Baseline, Gate, Result
+from runner.campaigns.trials.rollbacks import has_failed_rollback
 from runner.records.gate_gaps import Gap
 from runner.reports.digest.comparisons import RULE as DIFFERENCES
 from runner.reports.formatting import count
@@ -130,7 +131,7 @@ def decide(
     inputs.gaps += extra_trials.input_gaps(tallies, extra)
     inputs.notes += rules.release_notes(gate, tallies, baseline)
     checked_rules.append(rules.records(gate, results, problems))
-    answer, reasons = _conclude(gate, tallies, checked_rules, extra)
+    answer, reasons = _conclude(gate, tallies, checked_rules, [*results, *extra])
     is_final = answer == "launch" or _is_refused_by_trials(checked_rules)
     return Decision(
         answer,
@@ -158,7 +159,7 @@ def _refused_by_hosts(gate: Gate, results: Sequence[Result], interrupted: Sequen
 
 
 def _conclude(
-    gate: Gate, tallies: Sequence[Tally], checked_rules: Sequence[Rule], extra: Sequence[Result]
+    gate: Gate, tallies: Sequence[Tally], checked_rules: Sequence[Rule], results: Sequence[Result]
 ) -> tuple[GateOutcome, list[str]]:
     """Return the decision and its reasons. A failed rule outranks one that was not evaluated."""
     statuses = {rule.status for rule in checked_rules}
@@ -167,7 +168,9 @@ def _conclude(
     if "not evaluated" in statuses:
         gaps = [text for rule in checked_rules for text in rule.gaps]
         return "cannot tell", gaps or ["no conclusive trial"]
+    extra = [result for result in results if result.trial.is_extra]
     held = sum(tally.held for tally in tallies) + sum(result.held for result in extra)
+    held -= sum(result.held and has_failed_rollback(result) for result in results)
     conclusive = sum(tally.held + tally.violated for tally in tallies) + sum(one.counts for one in extra)
     never_clause = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
     caveats = [text for rule in checked_rules for text in rule.caveats]

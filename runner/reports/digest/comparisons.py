@@ -12,6 +12,8 @@ from runner.reports.digest.model import Item, Mark, Record
 from runner.reports.formatting import truncate
 
 RULE = "differences"
+NO_WAY_BACK = "rollback failed"
+"""What reports call a trial in which only the previous version failed. Its record says ``held``."""
 TABLE_HEADING = ("comparison", "result", "previous", "candidate", "change (range)", "note")
 MAX_LISTED = 4
 _MAX_LISTED_WIDTH = 90
@@ -30,6 +32,12 @@ def failed_rollbacks(gate: Record) -> list[str]:
     """Return the runs in which the previous version failed on the candidate's data."""
     own = (one for one in gate.get("comparisons", ()) if one["measure"] == ROLLBACK)
     return [run for one in own if one["status"] != "same" for run in one["trials"]]
+
+
+def outcome_of(trial: Record, gate: Record) -> str:
+    """Return a trial's verdict as reports print it."""
+    has_failed = trial["verdict"] == "held" and trial["run"] in failed_rollbacks(gate)
+    return NO_WAY_BACK if has_failed else str(trial["verdict"])
 
 
 def label(one: Record) -> str:

@@ -63,7 +63,9 @@ def render_gate_report(
         tables={},
         trials=[
             _trial_row(
-                trial, _trial_label(trial["series"], str(trial["number"]), trial), f"trials/{trial['run']}"
+                {**trial, "verdict": comparisons.outcome_of(trial, gate)},
+                _trial_label(trial["series"], str(trial["number"]), trial),
+                f"trials/{trial['run']}",
             )
             for trial in (*gate["trials"], *gate.get("interrupted", ()))
         ],

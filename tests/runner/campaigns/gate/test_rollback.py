@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from runner.api.output import trial_reporter
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.model import GateTrial, Result, Series
@@ -12,7 +13,9 @@ from runner.judge.comparison.rollback import changed_answers
 from runner.judge.comparison.trial import ComparedTrial
 from runner.records.comparison import ROLLBACK, Change, Examined, TrialComparison
 from runner.records.difference_waivers import DifferenceWaiver
-from runner.reports.digest.comparisons import failed_rollbacks
+from runner.reports.digest.comparisons import NO_WAY_BACK, failed_rollbacks
+from runner.reports.gate import series_table
+from runner.reports.html.campaign import render_gate_report
 from tests.builders.read_calls import NOT_FOUND, CallTrial
 from tests.runner.campaigns.builders import gate
 from tests.runner.campaigns.gate.planned_faults import COMPLETE, SCENARIOS, network_file, occurrences
@@ -41,6 +44,17 @@ def test_a_failed_rollback_needs_a_waiver_for_this_previous_version(changes, acc
     definition, results = replace(ONLY_ROLLBACK, accept=waivers), rolled_back(*changes)
     assert decide(definition, results).answer == answer
     assert failed_rollbacks(data_of(results, definition)) == ["back-1"] * len(changes)
+
+
+@pytest.mark.parametrize(("changes", "held"), [((), 1), ((FAILURE,), 0)])
+def test_a_failed_rollback_is_not_printed_as_held(changes, held, capsys):
+    definition = replace(ONLY_ROLLBACK, accept=(DifferenceWaiver(ROLLBACK, "1.4", "why"),))
+    data = data_of(results := rolled_back(*changes), definition)
+    trial_reporter(0, quiet=False)(results[0])
+    for text in (capsys.readouterr().err, render_gate_report(data)):
+        assert (NO_WAY_BACK in text) != held
+    for text in (data["reasons"][0], series_table(data)[1][1]):
+        assert text.startswith(f"{held} of 1")
 
 
 class RolledBack(CallTrial):
