@@ -164,7 +164,7 @@ def gate(
             on_trial=output.trial_reporter(earlier_count, quiet=session.quiet),
             note=session.note,
             on_refusal=partial(_announce_refusal, session, definition, folder.path),
-            shows_steps=not (session.quiet or in_cluster),
+            shows_steps=not session.quiet,
             trials=lambda: session.processes(
                 parallel + any(series.is_long for series in definition.series),
                 _pod_pool(pods, session, folder.path) if pods else None,

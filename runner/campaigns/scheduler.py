@@ -22,7 +22,7 @@ from runner.campaigns.trials.history import Entry, History
 from runner.campaigns.trials.long_trial import LongTrial
 from runner.campaigns.trials.trial_pool import TrialPool
 from runner.campaigns.trials.trial_processes import Processes, ProcessExit
-from runner.campaigns.trials.trial_progress import TrialProgress
+from runner.campaigns.trials.trial_progress import Position, TrialProgress
 from runner.campaigns.trials.trial_results import read_result
 from runner.engine.clock import RunClock
 from runner.engine.early_end import EarlyEndMode
@@ -44,6 +44,10 @@ Key = GateTrial | str
 
 class TrialProcesses(Processes[Key]):
     """Runs a campaign's trials and resets as local subprocesses."""
+
+    def remote_position(self, trial: GateTrial) -> Position | None:
+        """Return how far a trial on another machine has come. A local trial has its journal instead."""
+        return None
 
 
 def request_for(
@@ -173,9 +177,13 @@ class CampaignScheduler:
         pool = self._pool
         exits = pool.wait()
         runs = {trial: self._folder.trials / attempt.run for trial, (attempt, _) in pool.running.items()}
-        if self._progress and (line := self._progress.line(self._clock.now(), runs)):
+        if self._progress and (line := self._progress.line(self._clock.now(), runs, self._remote_position)):
             pool.note(line)
         return exits
+
+    def _remote_position(self, trial: GateTrial) -> Position | None:
+        processes = self._pool.processes
+        return processes.remote_position(trial) if isinstance(processes, TrialProcesses) else None
 
     def _repeat_on_previous(self, lock: int) -> None:
         """Repeat each series' first failed trial with its seed, but without the upgrade."""

@@ -29,6 +29,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from faults.agent.kernel import syscalls
+from runner.campaigns.trials.trial_progress import Position
 from runner.engine.stop_signals import LEADER
 
 TRIAL = "SEATRIAL_TRIAL"
@@ -41,8 +42,8 @@ KEPT_S = 3600
 POLL_S = 0.2
 KEEP_ALIVE = HOME.with_name("seatrial-wanted")
 """Touched whenever a gate needs this pod."""
-HEARTBEAT_S = 10.0
-"""Keep-alive interval during a trial; idle connections are dropped after a few minutes."""
+HEARTBEAT_S = 2.0
+"""Interval of a trial's position reports. They also keep its connection open, which would otherwise idle."""
 
 
 def encode_trial(
@@ -192,6 +193,7 @@ def _is_busy() -> bool:
 def _run_from_stdin() -> None:
     """Run the trial from the first line of stdin, and write its result archive to stdout.
 
+    Until then, each line on stdout is the trial's position: a JSON list of its phase and what it awaits.
     Further input, or EOF from a disconnected client, makes the trial heal and end.
     """
     while _is_busy():  # the previous trial lost its client and is still healing
@@ -219,6 +221,7 @@ def _supervise(child: subprocess.Popen[bytes]) -> None:
     poll, pidfd = select.poll(), syscalls.pidfd_open(child.pid)
     poll.register(pidfd, select.POLLIN)
     poll.register(stdin_fd, select.POLLIN)
+    position = Position()
     while True:
         ready = dict(poll.poll(HEARTBEAT_S * 1000))
         if pidfd in ready:  # the process has exited
@@ -229,9 +232,10 @@ def _supervise(child: subprocess.Popen[bytes]) -> None:
                 poll.unregister(stdin_fd)
             child.send_signal(signal.SIGTERM)
             continue
-        # Nothing happened within the interval: send a blank line to keep the connection open.
+        for journal in RUNS.glob("*/journal.jsonl"):
+            position.advance(journal.parent)
         with contextlib.suppress(OSError):  # a disconnect also causes EOF on stdin
-            os.write(stdout_fd, b"\n")
+            os.write(stdout_fd, json.dumps([position.phase, position.awaited]).encode() + b"\n")
 
 
 def _read_line() -> tuple[bytes, bool]:

@@ -32,6 +32,7 @@ from runner.campaigns.cluster.trial_job import (
 from runner.campaigns.errors import SetupError
 from runner.campaigns.scheduler import Key, TrialProcesses
 from runner.campaigns.trials.trial_processes import POLL_INTERVAL_S, EventCallback, ProcessExit
+from runner.campaigns.trials.trial_progress import Position
 from runner.exporters.exporter import RUN_KEY
 from runner.networks import drivers
 from runner.networks.base import NetworkError
@@ -61,6 +62,7 @@ SILENT_S = 120.0
 SHUTDOWN_WITHIN_S = 30.0
 """Time allowed at shutdown for cluster requests in flight."""
 NOT_STARTED = "the trial was cancelled before it started"
+WAITING = "waiting for a pod"
 
 
 @dataclass(frozen=True)
@@ -176,6 +178,8 @@ class PodPool(TrialProcesses):
         """Trials that wait for a pod; None wakes a thread to check for shutdown."""
         self._threads: list[threading.Thread] = []
         self._exits: queue.SimpleQueue[ProcessExit[Key]] = queue.SimpleQueue()
+        self._positions: dict[GateTrial, Position] = {}
+        """What each trial's pod has last reported."""
         self._lost_pods: dict[int, str] = {}
         """Index of an unavailable pod → the reason."""
         self._shutting_down = threading.Event()
@@ -245,6 +249,7 @@ class PodPool(TrialProcesses):
         overrides the name of its directory.
         """
         self._unfinished_trials += 1
+        self._positions[trial] = Position(WAITING)
         self._tasks.put(_Task(trial, series, out, words, run))
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
@@ -263,6 +268,10 @@ class PodPool(TrialProcesses):
         except queue.Empty:
             pass
         return ended
+
+    def remote_position(self, trial: GateTrial) -> Position | None:
+        """Return the position that the trial's pod has last reported."""
+        return self._positions.get(trial)
 
     def stop(self, why: str) -> None:
         """Stop starting trials, and make the running ones heal and end."""
@@ -320,7 +329,7 @@ class PodPool(TrialProcesses):
             self._tasks.put(task)
             raise
         try:
-            archive = self._exchange(stream, trial)
+            archive = self._exchange(stream, task.trial, trial)
             code, output, directory = unpack(archive, task.out, task.run)
             run_json = json.dumps({"run": directory.name}) if directory else ""
             if directory:
@@ -340,14 +349,15 @@ class PodPool(TrialProcesses):
             self._on_event({**verdict, "event": "verdict", **common})
         self._on_event({"event": "exit", "code": exit_code, **common})
 
-    def _exchange(self, stream: ExecStream, trial: str) -> bytes:
+    def _exchange(self, stream: ExecStream, trial: GateTrial, serialized: str) -> bytes:
         """Send a trial and return its result archive. Raises NetworkError or OSError on disconnect."""
         began_at = time.monotonic()
+        self._positions[trial] = Position()
         try:
             with open(stream.read_fd, "rb", buffering=0) as reader, open(stream.write_fd, "wb") as writer:
-                writer.write(trial.encode() + b"\n")
+                writer.write(serialized.encode() + b"\n")
                 writer.flush()
-                archive = self._receive(reader, writer, began_at)
+                archive = self._receive(trial, reader, writer, began_at)
             stream.wait(1)
         finally:
             stream.end()
@@ -355,10 +365,10 @@ class PodPool(TrialProcesses):
             error_lines = stream.stderr_tail.decode(errors="replace").strip().splitlines()
             detail = f" ({error_lines[-1]})" if error_lines else ""
             raise NetworkError(f"the connection to the worker pod was lost{detail}")
-        return bytes(archive).lstrip(b"\n")  # the pod sends blank lines as keep-alives
+        return bytes(archive)
 
-    def _receive(self, reader: IO[bytes], writer: IO[bytes], began_at: float) -> bytearray:
-        """Read a trial's output from its pod until EOF, and meanwhile forward stop requests to ``writer``.
+    def _receive(self, trial: GateTrial, reader: IO[bytes], writer: IO[bytes], began_at: float) -> bytearray:
+        """Read a trial's positions and its archive until EOF. Meanwhile, forward stop requests to ``writer``.
 
         Raises NetworkError if the pod sends nothing for ``SILENT_S``, counted at first from ``began_at``.
         """
@@ -375,6 +385,11 @@ class PodPool(TrialProcesses):
                 if not data:
                     return output
                 output += data
+                # The archive begins with gzip's magic number. Older images send blank lines before it.
+                while output.startswith((b"[", b"\n")) and (end := output.find(b"\n") + 1):
+                    if line := output[:end].strip():
+                        self._positions[trial] = Position(*json.loads(line))
+                    del output[:end]
                 last_data_at = time.monotonic()
             elif time.monotonic() > last_data_at + SILENT_S:
                 raise NetworkError("the worker pod stopped responding")

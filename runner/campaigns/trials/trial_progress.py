@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from textwrap import shorten
+from typing import Self
 
 from runner.campaigns.model import GateTrial
 from runner.records.run_directory import RunDirectory
@@ -19,19 +20,22 @@ _EVENT = re.compile(rb'"event": ?"(steady|step|heal|progress)"')
 
 
 @dataclass
-class _Position:
-    offset: int = 0
+class Position:
+    """How far a trial has come: its latest step, and what its steady state still awaits."""
+
     phase: str = "starting"
     awaited: str = ""
+    offset: int = 0
 
-    def advance(self, run: Path) -> str:
+    def advance(self, run: Path) -> Self:
+        """Read the new lines of the journal in a run folder, which need not exist yet."""
         with suppress(OSError, ValueError, LookupError), RunDirectory(run).journal.open("rb") as journal:
             journal.seek(self.offset)
             while (line := journal.readline()).endswith(b"\n"):
                 self.offset += len(line)
                 if _EVENT.search(line, 0, 120):
                     self._note(json.loads(line))
-        return self.phase
+        return self
 
     def _note(self, event: Mapping[str, str]) -> None:
         if event["event"] == "progress":
@@ -52,16 +56,25 @@ class TrialProgress:
     def __init__(self, left_s: Callable[[], float] | None = None) -> None:
         self._left_s = left_s
         self._due_s = EVERY_S
-        self._positions: dict[Path, _Position] = {}
+        self._positions: dict[Path, Position] = {}
 
-    def line(self, elapsed_s: float, runs: Mapping[GateTrial, Path]) -> str:
-        """Return each trial's latest step, or an empty string if no line is due."""
+    def line(
+        self,
+        elapsed_s: float,
+        runs: Mapping[GateTrial, Path],
+        remote: Callable[[GateTrial], Position | None] = lambda trial: None,
+    ) -> str:
+        """Return each trial's latest step, or an empty string if no line is due.
+
+        ``remote`` returns the position of a trial whose journal is on another machine.
+        """
         if elapsed_s < self._due_s or not runs:
             return ""
         self._due_s = elapsed_s + EVERY_S
-        self._positions = {run: self._positions.get(run) or _Position() for run in runs.values()}
-        phases = (f"{trial.series} ({self._positions[run].advance(run)})" for trial, run in runs.items())
+        self._positions = {run: self._positions.get(run) or Position() for run in runs.values()}
+        positions = {trial: remote(trial) or self._positions[run].advance(run) for trial, run in runs.items()}
+        phases = (f"{trial.series} ({position.phase})" for trial, position in positions.items())
         left = f" ({minutes(self._left_s())} left)" if self._left_s else ""
         line = f"{minutes(elapsed_s)}{left}  running {', '.join(phases)}"
-        awaited = [one.awaited for one in self._positions.values()]
+        awaited = [one.awaited for one in positions.values()]
         return f"{line}: {shorten(awaited[0], MAX_AWAITED_CHARS)}" if all(awaited) else line

@@ -20,6 +20,7 @@ from runner.campaigns.cluster import pod_entrypoint, pod_pool, trial_job
 from runner.campaigns.errors import SetupError
 from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.scheduler import CampaignScheduler
+from runner.campaigns.trials import trial_progress
 from runner.networks.base import NetworkError
 from runner.networks.kubernetes.job import PodOptions
 from runner.scenario import load
@@ -53,6 +54,8 @@ signal.signal(signal.SIGTERM, lambda *_: ended.append(1))
 if name == "long": (run / "ready").touch()
 while name == "long" and not ended: time.sleep(0.01)
 pods = Path(out).parents[2]
+if name == "steps": (run / "journal.jsonl").write_text('{"event":"step","step":"split"}\\n')
+while name == "steps" and not (pods / "shown").exists(): time.sleep(0.01)
 while name == "bad" and not list(pods.glob("*/seatrial-run/runs/*/ready")): time.sleep(0.01)
 outcome = "inconclusive" if ended else "violated" if name == "bad" else "held"
 code = {"held": 0, "violated": 1}.get(outcome, 4)
@@ -156,6 +159,17 @@ def test_exit_and_verdict_events_are_emitted_for_each_in_cluster_trial(run):
     assert len(set(expected)) == 4
 
 
+@pytest.mark.timeout(60)
+def test_the_step_of_a_trial_in_a_pod_is_shown_while_it_runs(run, tmp_path, monkeypatch):
+    def note(line):
+        if "steps (split)" in line:
+            (tmp_path / "shown").touch()  # only this ends the trial
+
+    monkeypatch.setattr(trial_progress, "EVERY_S", 0.0)
+    _, scheduler = run(("steps", 1), shows_steps=True, note=note)
+    assert [result.exit_code for result in scheduler.results] == [0]
+
+
 def test_trials_run_in_pods_and_their_folders_are_downloaded(run):
     decision, scheduler = run(("good", 4), words=["--allow-exec"])
     assert decision.answer == "launch", decision
@@ -223,7 +237,8 @@ def test_a_pod_starts_its_next_trial_only_after_the_orphaned_trial_has_ended(tmp
     os.close(first.write_fd)
     os.close(first.read_fd)  # its client is gone, so the next trial may delete its result at once
     with open(second.read_fd, "rb") as pipe:
-        assert trial_job.unpack(pipe.read().lstrip(b"\n"), tmp_path / "out")[0] == 0
+        output = pipe.read()
+    assert trial_job.unpack(output[output.index(b"\x1f\x8b") :], tmp_path / "out")[0] == 0
     os.close(second.write_fd)
     first.end()
 
