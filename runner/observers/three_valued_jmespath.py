@@ -28,7 +28,7 @@ class _Functions(Functions):
     def _func_base64_to_hex(self, text: str) -> str:
         """Convert protobuf JSON bytes to hexadecimal. Other text is kept, so that it stays comparable."""
         try:
-            return b64decode(text, altchars="-_", validate=True).hex()
+            return b64decode(text.replace("-", "+").replace("_", "/"), validate=True).hex()
         except ValueError:
             return text
 

@@ -53,6 +53,7 @@ def warnings(observe):
         ("a + ok", None),
         ("1e308 * 1e308", None),
         ("base64_to_hex('rxNJ+/8=')", "af1349fbff"),
+        ("base64_to_hex('rxNJ-_8=')", "af1349fbff"),
     ],
 )
 def test_expression_follows_operator_precedence_and_is_unknown_for_invalid_operands(expression, value):
