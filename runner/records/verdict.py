@@ -24,6 +24,9 @@ SCHEMA = 0
 Outcome = Literal["held", "violated", "inconclusive"]
 ExpectationResult = Literal["held", "violated", "unknown"]
 
+ACTIONS = ("activity", "request", "overload")
+"""The kinds of steps that only run something, and so have no effect to verify or heal."""
+
 _RECORDS = {
     "incidents": Incident,
     "blind_spots": BlindSpot,

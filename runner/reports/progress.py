@@ -15,6 +15,7 @@ from faults.conditions.ports import PortCut
 from runner.evidence.observed.process_index import Crash
 from runner.predicates.probe import shown
 from runner.records.events.run import ActivityEvent
+from runner.records.verdict import ACTIONS
 from runner.reports.formatting import Paint, clean, count, format_duration, format_names
 from runner.reports.run_state import Cuts, RunState
 from runner.verification.activities import describe_activity
@@ -200,7 +201,7 @@ class ProgressReporter:
         starts: list[Event] = [step for step in steps if _is_near(step.get("start"), due)]
         ends = [step for step in steps if _is_near(step.get("end"), due) and step not in starts]
         # Activities and requests report their own end.
-        return starts, [step for step in ends if step.get("kind") not in ("activity", "request", "overload")]
+        return starts, [step for step in ends if step.get("kind") not in ACTIONS]
 
     def _await_evidence(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
         """Start to collect the evidence that a step's fault became active (``began``) or healed at ``at``.

@@ -15,7 +15,7 @@ def has_auxiliary_mark(pid: int | str) -> bool:
     if environment := read_file(f"/proc/{pid}/environ", _MAX_ENVIRONMENT_BYTES):
         return _MARK in environment
     # The environment also reads as empty during ``execve``, and once an exit has released the memory.
-    fields = read_file(f"/proc/{pid}/stat").rpartition(b")")[2].split()
+    fields = stat_fields(pid)
     parent, memory_bytes = int(fields[1]), int(fields[20])
     if not memory_bytes:
         raise ProcessLookupError(pid)
@@ -23,6 +23,11 @@ def has_auxiliary_mark(pid: int | str) -> bool:
         return _MARK in read_file(f"/proc/{parent}/environ", _MAX_ENVIRONMENT_BYTES)
     except OSError:  # the parent is outside this PID namespace, or belongs to another user
         return False
+
+
+def stat_fields(task: int | str) -> list[bytes]:
+    """Return the fields of ``/proc/TASK/stat`` from the state on. Raises OSError."""
+    return read_file(f"/proc/{task}/stat").rpartition(b")")[2].split()
 
 
 def read_file(path: str, size: int = 8192) -> bytes:

@@ -7,7 +7,9 @@ from string import ascii_lowercase
 
 from faults.agent.workload.request_template import RandomWords
 
-MAX_SIZE = 1 << 20
+EXPONENTS, CLIENT_EXPONENTS = range(7, 21), range(7, 16)
+"""The sizes to send, as powers of two. A command or a program gets only the second range."""
+MAX_SIZE, MAX_CLIENT_SIZE = 1 << EXPONENTS[-1], 1 << CLIENT_EXPONENTS[-1]
 SIZES_PER_ATTEMPT = 32
 MAX_RESPONSE_BYTES = 16 * MAX_SIZE
 """A response may repeat a value several times, and in hexadecimal."""

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping, Sequence
 from hashlib import blake2b
 from typing import Any
 
-from faults.agent.workload.large_values import SIZES_PER_ATTEMPT, size_of
+from faults.agent.workload.large_values import CLIENT_EXPONENTS, EXPONENTS, SIZES_PER_ATTEMPT, size_of
 from faults.overload import Overload
 from runner.engine.overload.agents import Agents
 from runner.engine.overload.peaks import peak_of, requests_of
@@ -18,7 +18,6 @@ from runner.records.events.workloads import OverloadResult
 PER_NODE, IN_ALL, COMMANDS = 768, 4608, 32
 """The most writes in flight. The first leaves room in a node's common limit of 1024 open files."""
 LOOKUPS, BASELINE_LOOKUPS = 5000, 500
-EXPONENTS, CLIENT_EXPONENTS = range(7, 21), range(7, 16)
 ATTEMPTS = 2
 
 

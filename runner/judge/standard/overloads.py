@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from faults.agent.workload.large_values import MAX_SIZE
+from faults.agent.workload.large_values import MAX_CLIENT_SIZE, MAX_SIZE
 from runner.records.events.workloads import OverloadEvent, OverloadResult
 from runner.records.overloads import GENERATOR_LIMITS, format_size
 from runner.records.standard_checks import NotChecked
@@ -61,7 +61,7 @@ def _size_omissions(load: Workload, stored: int, sent: int) -> Iterator[tuple[st
     if load.send.program and not is_compared:
         yield "large values", "the program may ignore WORD; let 'find' return it, with 'value: $word'"
     if stored < MAX_SIZE:
-        is_client = bool(load.send.program or load.send.ask.command) and stored >= 1 << 15
+        is_client = bool(load.send.program or load.send.ask.command) and stored >= MAX_CLIENT_SIZE
         who = "the network" if stored < sent else "the previous version"
         reason = "a command or program gets no more" if is_client else f"{who} stored no more"
         yield f"values above {format_size(stored)}", reason

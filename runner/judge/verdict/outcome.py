@@ -17,7 +17,7 @@ from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.seriousness import failure_rank
 from runner.records.time_format import format_measured
-from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
+from runner.records.verdict import ACTIONS, ExpectationVerdict, FaultVerdict, Outcome
 from runner.state import failed_commands
 from runner.state.index import JournalIndex
 
@@ -259,7 +259,7 @@ def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]
 
 def unproved_reason(fault: FaultVerdict) -> str:
     """Describe the evidence that an unverified fault lacks."""
-    if fault.kind in ("activity", "request", "overload"):
+    if fault.kind in ACTIONS:
         return f"{fault.kind} '{fault.name}': {fault.reason}"
     if fault.effective is False:
         return f"fault '{fault.name}' was not effective: {fault.reason}"
@@ -293,7 +293,7 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     """Return the phrases that sum up a held run's steps, such as "2 faults verified and healed"."""
     parts = []
     activity_count = sum(fault.kind == "activity" for fault in faults)
-    proved = [fault for fault in faults if fault.kind not in ("activity", "request", "overload")]
+    proved = [fault for fault in faults if fault.kind not in ACTIONS]
     # A fault without a heal result either is permanent, as planned, or had its heal go unchecked.
     without_heal_result = [fault for fault in proved if fault.healed is None]
     permanent_count = sum(fault.ended_by == "plan" for fault in without_heal_result)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from runner.records.verdict import ACTIONS
 from runner.reports.digest.model import Item, Mark, Record
 from runner.reports.digest.wording import joined, words
 from runner.reports.formatting import count, format_duration, format_limit, format_names, format_recovered
@@ -11,7 +12,6 @@ from runner.reports.formatting import count, format_duration, format_limit, form
 MAX_NAMED = 4
 NOTABLE_LAG_S = 0.5
 _LASTING = ("upgrade", "start")
-_ACTIONS = ("activity", "request", "overload")
 
 
 def is_verified(fault: Record) -> bool:
@@ -61,7 +61,7 @@ def _duration(interval: Record) -> str:
 
 
 def _outcome(fault: Record) -> str:
-    if fault["kind"] in _ACTIONS:
+    if fault["kind"] in ACTIONS:
         return "completed"
     if not fault.get("effective"):
         is_partial = any(one.get("agrees") for one in fault.get("evidence", ()))

@@ -11,6 +11,8 @@ import contextlib
 import os
 from collections.abc import Callable, Iterable
 
+from faults.agent.kernel.auxiliary_mark import stat_fields
+
 WORK_S = 0.03
 UNWATCHED_WORK_S = 0.3
 """The CPU time to wait for, if the node's files cannot be watched."""
@@ -47,13 +49,7 @@ def _activity(pids: Iterable[int]) -> tuple[float, bool]:
     ticks, is_asleep = 0, True
     for pid in pids:
         with contextlib.suppress(OSError, IndexError):
-            ticks += sum(map(int, _stat(f"/proc/{pid}")[11:15]))  # with those of its ended children
+            ticks += sum(map(int, stat_fields(pid)[11:15]))  # with those of its ended children
             threads = os.listdir(f"/proc/{pid}/task")
-            is_asleep = is_asleep and all(_stat(f"/proc/{pid}/task/{one}")[0] not in b"RD" for one in threads)
+            is_asleep = is_asleep and all(stat_fields(f"{pid}/task/{one}")[0] not in b"RD" for one in threads)
     return ticks / os.sysconf("SC_CLK_TCK"), is_asleep
-
-
-def _stat(folder: str) -> list[bytes]:
-    """Return the fields of a ``stat`` file from the state on."""
-    with open(f"{folder}/stat", "rb") as file:
-        return file.read().rpartition(b")")[2].split()
