@@ -130,6 +130,8 @@ class Candidate:
     at_halt: bool = False
     allows_same: bool = False
     """Whether it may be identical to the version that it replaces."""
+    upgrades_at_once: bool = False
+    """Whether the trials stop all ``upgraded`` nodes together, in order to install it."""
 
     @property
     def name(self) -> str:
@@ -292,6 +294,8 @@ class Result:
     comparison: TrialComparison | None = field(default=None, compare=False, kw_only=True)
     has_previous_failed: bool = field(default=False, compare=False, kw_only=True)
     """Whether the trial is inconclusive because the previous version failed before the candidate ran."""
+    not_back: frozenset[str] = field(default=frozenset(), compare=False, kw_only=True)
+    """The nodes that its last fault stopped gracefully and together, if the network then did not recover."""
 
     @property
     def failed_checks(self) -> frozenset[str]:

@@ -8,7 +8,9 @@ from typing import Any, Literal
 
 import yaml
 
-GapCause = Literal["blind", "no_quorum", "no_data", "no_start", "host", "checks", "same_candidate"]
+GapCause = Literal[
+    "blind", "no_quorum", "no_data", "no_start", "host", "checks", "same_candidate", "total_stop"
+]
 
 
 @dataclass(frozen=True)

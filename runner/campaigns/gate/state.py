@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns.gate import folder
+from runner.campaigns.gate.candidate import total_stops
 from runner.campaigns.gate.candidate.shared_failures import shared_waivers
 from runner.campaigns.gate.decision import Decision, decide
 from runner.campaigns.gate.extra_trials import search_coverage
@@ -60,10 +61,10 @@ def is_gate(path: Path) -> bool:
 
 def decision_of(gate: Gate, history: History, baseline: Baseline | None) -> Decision:
     """Derive a gate's decision from its trial history, for runs, resumes, reports and verification."""
-    decision = decide(
-        gate, history.results, baseline, problems=history.problems, interrupted=history.interrupted
-    )
-    waivers = WaiverState.of(history, shared_waivers(gate, history))
+    results = total_stops.without_blame(gate, history.results, history.on_previous)
+    decision = decide(gate, results, baseline, problems=history.problems, interrupted=history.interrupted)
+    stays_down = total_stops.GAP in decision.gaps  # which no waiver would change
+    waivers = WaiverState.of(history, [] if stays_down else shared_waivers(gate, history))
     search = search_coverage(history.folder)
     return replace(decision, on_previous=tuple(history.on_previous), waivers=waivers, search=search)
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from math import inf
 
 from runner.records.blind_spots import Incident
 from runner.records.checks import damage_of
@@ -50,3 +51,23 @@ def failures_in(verdict: Verdict) -> frozenset[tuple[str, str, str]]:
         for result in verdict.expectations
         for cause in result.causes
     )
+
+
+def not_back(verdict: Verdict) -> frozenset[str]:
+    """Return the nodes that a run's last faults stopped gracefully and together, if no recovery followed.
+
+    The result is empty if anything else went wrong, other than a node that gave up its start.
+    """
+    starts = [(one.started_s, fault) for fault in verdict.faults for one in fault.intervals]
+    last_s = max((t for t, _ in starts if t is not None), default=inf)
+    last = [fault for t, fault in starts if t == last_s]
+    stops = [one for one in verdict.stops if one.at_s >= last_s - 1]
+    if (
+        verdict.verdict != "violated"
+        or any(fault.kind not in ("upgrade", "restart") or len(fault.intervals) > 1 for fault in last)
+        or any(one.outcome in ("crashed", "forced") for one in stops)
+        or any(one.kind != "crash" for one in damage_in(verdict))
+        or any(one.failed_s is not None and one.failed_s < last_s for one in verdict.expectations)
+    ):
+        return frozenset()
+    return frozenset({node for fault in last for node in fault.targets} & {one.node for one in stops})

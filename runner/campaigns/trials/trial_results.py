@@ -16,7 +16,7 @@ from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.campaigns.trials import previous_failures, rollbacks
 from runner.campaigns.trials.never_rule import examine, stored_scenario
 from runner.campaigns.trials.rejudging import Judgement
-from runner.campaigns.trials.symptoms import damage_in, failures_in, is_idle
+from runner.campaigns.trials.symptoms import damage_in, failures_in, is_idle, not_back
 from runner.input_files import read_bytes, read_json
 from runner.judge.judge import index_of, judge
 from runner.judge.verdict.containers import container_failures, unexcused
@@ -93,6 +93,7 @@ def read_result(
         overdue_stops=tuple(stop for stop in verdict.stops if stop.overdue),
         stop_outcomes=frozenset(stop.outcome for stop in verdict.stops),
         failures=failures_in(verdict),
+        not_back=not_back(verdict),
         gaps=gaps,
         comparison=verdict.comparison,
     )

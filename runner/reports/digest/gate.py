@@ -73,7 +73,8 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
 def _obstacles(gate: Record, failures: list[Item]) -> list[Item]:
     """Return all that a standard gate has to say if none of its trials could be judged."""
     is_undecided = "candidate" in gate and gate["answer"] == "cannot tell"
-    if not is_undecided or any(one["verdict"] != "inconclusive" for one in gate["trials"]):
+    is_judged = any(one["verdict"] != "inconclusive" for one in gate["trials"]) and not _stays_down(gate)
+    if not is_undecided or is_judged:
         return []
     if texts := _missing_checks(gate):
         return [Item(Mark.UNKNOWN, text) for text in texts]
@@ -83,7 +84,12 @@ def _obstacles(gate: Record, failures: list[Item]) -> list[Item]:
 def _lines(gate: Record) -> list[Item]:
     lines = lines_to_add(Gap(**one) for one in gate.get("gaps", ()))
     text = "add this to the network file, merged with any such key that it has, and start a new gate:"
-    return [Item(Mark.NOTE, text, code=lines)] if lines and gate["answer"] == "cannot tell" else []
+    would_help = gate["answer"] == "cannot tell" or _stays_down(gate)
+    return [Item(Mark.NOTE, text, code=lines)] if lines and would_help else []
+
+
+def _stays_down(gate: Record) -> bool:
+    return any(one["cause"] == "total_stop" for one in gate.get("gaps", ()))
 
 
 def _missing_checks(gate: Record) -> list[str]:

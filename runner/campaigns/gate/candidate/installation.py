@@ -13,7 +13,7 @@ from typing import Any
 
 from faults.fields import as_list
 from faults.upgrade import LAST_VERSION
-from runner.campaigns.gate.candidate import comparing_steps
+from runner.campaigns.gate.candidate import comparing_steps, rolling
 from runner.campaigns.gate.candidate.scope import skipped_if_unsupported
 from runner.campaigns.gate.candidate.step_waivers import widened_waivers
 from runner.campaigns.model import Candidate, Series, TrialRole
@@ -39,6 +39,7 @@ def candidate_of(traits: Traits) -> Candidate:
         previous=" and ".join(dict.fromkeys(group.version for group in traits.versioned if group.version)),
         upgraded=[node for group in traits.versioned for node in group.members],
         at_halt=bool(traits.halt),
+        upgrades_at_once=bool(traits.versioned) and not (traits.halt or rolling.must_roll(traits)),
     )
 
 
@@ -61,9 +62,11 @@ def on_candidate(series: Series, content: Mapping[str, Any], traits: Traits) -> 
     fitted = fit({**content, "timeline": steps}, traits)
     timeline = [one.step for one in fitted.steps]
     role: TrialRole = "mixed" if is_mixed else "candidate"
-    timelines: dict[TrialRole, Sequence[RawStep]] = {role: timeline}
     if traits.versioned and not design:
-        timelines[role] = timeline = [*_after_upgrade(fitted.steps, traits)]
+        timeline = [*_after_upgrade(fitted.steps, traits)]
+    if rolling.must_roll(traits):
+        timeline = rolling.rolled(timeline, traits)
+    timelines: dict[TrialRole, Sequence[RawStep]] = {role: timeline}
     if traits.versioned and not traits.halt:
         timelines["previous"] = [_on_previous(step, traits) for step in timeline]
     overrides = {**fitted.overrides, **dict(_defaults(traits))}

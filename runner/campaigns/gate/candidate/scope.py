@@ -8,6 +8,7 @@ from typing import Any
 
 import yaml
 
+from runner.campaigns.gate.candidate import rolling
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Series
 from runner.records.difference_waivers import ACCEPT
@@ -88,6 +89,8 @@ def caveats(base: Scenario) -> Iterator[str]:
         same := [one.name for one in groups if not (one.name in changed or one.helper or one.waits)]
     ):
         yield f"the candidate runs only on {short_list([*changed])}, and not on {short_list(same)}"
+    if rolling.must_roll(Traits(base)):
+        yield rolling.CAVEAT
     if earlier := list(dict.fromkeys(name for group in groups for name in [*group.versions][:-1])):
         yield f"the candidate is the last of 'versions', so this gate never runs {short_list(earlier)}"
     if waiting := [group.name for group in groups if group.waits]:
