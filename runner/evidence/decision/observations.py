@@ -6,6 +6,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
+from runner.evidence.decision.isolation import bridged_silences
 from runner.evidence.findings.evidence import NodeEvidence, Observed
 from runner.evidence.findings.spans import Span, Spans
 from runner.evidence.observed.builtin_facts import FINALITY_LAG, MEASURED_FACTS
@@ -162,6 +163,8 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
         text = f"logged {fact} too often for every value to be kept, last at {view.at(skipped_at)}"
         return Observed.GAP, text
     gaps = history_gaps(view, node, fact)
+    if gaps and not view.allows_gaps(gaps):
+        gaps = list(Spans(gaps) - bridged_silences(view, node, fact))
     if not gaps or view.allows_gaps(gaps):
         return None
     start, end = max(gaps, key=lambda gap: gap[1] - gap[0])

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from math import inf
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
@@ -12,6 +12,7 @@ from pydantic import Field
 
 from faults.bounds import is_point
 from runner.evidence.decision import observations, relations, time_alignment
+from runner.evidence.decision.isolation import bridged_silences
 from runner.evidence.finality.blocks.block_ledger import Ledger
 from runner.evidence.finality.blocks.branches import rejoined_forks
 from runner.evidence.finality.blocks.hashes import canonical, contrast, describe_values, short, sides_at
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
     from runner.evidence.decision.view import View
     from runner.evidence.observed.fact_history import Decrease
 
+SILENT_FINALITY = "finality at silent nodes"
+
 
 def no_points(fact: str) -> Evidence:
     """Return the evidence for a fact that no node reported as a (height, hash) pair."""
@@ -49,6 +52,19 @@ def no_growth(fact: str, ledger: Ledger) -> Gap:
         f"{fact} stayed at height {ledger.max_height} for the whole run",
         f"wait for {fact} to rise in 'before: faults', or lengthen the run",
     )
+
+
+def _long_silences(view: View, fact: str, nodes: Iterable[str]) -> Iterator[NotChecked]:
+    """Name the nodes that would have too many gaps, had they not been cut off."""
+    silent = [
+        node
+        for node in nodes
+        if not view.allows_gaps(observations.history_gaps(view, node, fact))
+        and bridged_silences(view, node, fact)
+    ]
+    if silent:
+        reason = f"{names(silent)} reported no '{fact}' while cut off, so only later reports were compared"
+        yield NotChecked(SILENT_FINALITY, reason, "left_out")
 
 
 def _comparison_remedy(view: View, fact: str) -> str:
@@ -345,7 +361,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Report a suspected loss here too, since ``never_back`` may be waived."""
-        return suspicions(view, self.fact)
+        yield from suspicions(view, self.fact)
+        yield from _long_silences(view, self.fact, view.ran(self))
 
     def _coverage_evidence(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Build the evidence for a run in which no conflicting hashes were found.
@@ -443,8 +460,9 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
         )
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
-        """Report a suspected loss."""
-        return suspicions(view, self.fact)
+        """Report a suspected loss, and the silences that only later blocks excuse."""
+        yield from suspicions(view, self.fact)
+        yield from _long_silences(view, self.fact, view.ran(self))
 
     def examine(self, view: View) -> Evidence:
         """Check that no target's ``fact`` decreased in the window, and that no target replaced a block.

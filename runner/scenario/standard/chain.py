@@ -144,6 +144,12 @@ def never_back(scenario: Scenario) -> Iterator[Condition]:
     ``expect``, but there you must allow the gaps with ``missing``. If ``finalized`` counts epochs or slots,
     its hash must match a ``head`` to give the final block's height.
 
+    A running node may also decline queries while a fault leaves it without a quorum, and until the
+    deadline after that. The standard checks excuse such a silence of any length once the node shares a final
+    block with another node again. The other node must have kept reporting, or the silent one must still serve
+    its last final block from before the fault. A block that was finalized and replaced within the silence is
+    missed, and the verdict says so.
+
     ### Killed Ethereum clients
 
     After SIGKILL, geth and Lodestar restart from an older final block. Their [presets](#presets), ``geth``

@@ -54,7 +54,7 @@ def verdicts(seed, behaviour):
     [
         ("healthy", ("held", "unknown")),
         ("goes back", ("violated", "violated")),
-        ("responds once", ("unknown", "unknown")),
+        ("responds once", ("held", "unknown")),
         ("stays silent", ("unknown", "unknown")),
     ],
 )
