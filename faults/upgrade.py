@@ -8,10 +8,12 @@ from typing import Annotated, Literal
 from pydantic import Field
 
 from faults.fault import Fault, Hit
-from faults.fields import NAME, Targets
+from faults.fields import Targets
 from faults.model import NetworkModel
 
 FIRST_VERSION, LAST_VERSION = "first version", "last version"
+VERSION_NAME = r"[A-Za-z0-9][A-Za-z0-9_.+-]*"
+VersionName = Annotated[str, Field(pattern=f"^{VERSION_NAME}$")]
 
 
 class Upgrade(Fault, Targets, kind="upgrade", stays=True):
@@ -27,7 +29,7 @@ class Upgrade(Fault, Targets, kind="upgrade", stays=True):
     ``{when: {log: 'NEEDED at height: 24'}, within: 2m, upgrade: {to: v2, upon: halt}}``.
     """
 
-    to: Annotated[str, Field(pattern=f"^(?:{NAME}|{FIRST_VERSION}|{LAST_VERSION})$")]
+    to: Annotated[str, Field(pattern=f"^(?:{VERSION_NAME}|{FIRST_VERSION}|{LAST_VERSION})$")]
     """Name of the version to run, from the group's ``versions``. With ``last version``, each group that has
     ``versions`` gets its last one, in a step for each name; ``of`` may then name only nodes and groups. If
     the network has a planned ``halt``, that replaces the step's start time and ``roll``. ``first version``

@@ -13,6 +13,7 @@ from pydantic import Field, ValidationError, WrapValidator, model_validator
 
 from faults.conditions.condition import OnLinks
 from faults.fields import NAME, Values, format_value, problem
+from faults.upgrade import VersionName
 from runner.networks.description import Argument, Network, PortField, Ready, StopSettings
 
 Text = Annotated[Argument, Field(min_length=1)]
@@ -135,9 +136,9 @@ class DiscoveredGroup(Values):
     """Whether the nodes stay stopped until a ``start`` or ``churn`` step. Requires ``deploy``. With Compose,
     a node's sidecars wait with it, and no other service may depend on it. In a StatefulSet, use the last
     ordinals or ``podManagementPolicy: Parallel``."""
-    version: NameField | None = None
-    """Name of the initial version. Requires ``deploy``."""
-    versions: dict[NameField, ImageVersion] | None = None
+    version: VersionName | None = None
+    """Name of the initial version, such as ``1.4.2``. Requires ``deploy``."""
+    versions: dict[VersionName, ImageVersion] | None = None
     """Other images for the ``upgrade`` fault: ``{v2: {image: "node:2"}}``. Requires ``deploy``."""
     found: list[DiscoveredNode] | None = None
     """Result of discovery. Seatrial writes it into the scenario that it stores with a run."""

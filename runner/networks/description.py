@@ -186,6 +186,8 @@ class Observe:
     """What the query's preset declares about the protocol."""
     calls: tuple[Call, ...] = field(default=(), kw_only=True, compare=False, repr=False)
     """The read calls of the query's preset. Only its first query has them."""
+    dropped: tuple[str, ...] = field(default=(), kw_only=True, compare=False, repr=False)
+    """The facts that ``without`` removed from the query's preset. Only its first query has them."""
 
     @property
     def is_derived(self) -> bool:

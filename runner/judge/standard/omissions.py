@@ -17,7 +17,7 @@
 - ``unexamined``: The faults never put the check to the test; for example, none left a quorum. A gate lists
   this only if it applies to every trial. Add a step that does.
 - ``unused``: No check uses a fact of your own queries. Make it a [health fact](../roles.md#health), or add an
-  expectation.
+  expectation. A fact that ``without`` drops from a preset has this cause too.
 - ``never_stopped``: A version ran, and no graceful stop of it was seen to end. Add a ``restart`` with
   ``signal: term``.
 - ``left_out``: A check passed, but without a part, such as [old final blocks](#old-final-blocks). The reason
@@ -42,6 +42,7 @@ from runner.judge.signals.expressions import required_facts
 from runner.judge.signals.sample_results import SampleResult
 from runner.judge.windows.window import Window
 from runner.observers.fact_parameters import facts_in
+from runner.observers.peer_lists import is_peer_fact
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import NotChecked
 from runner.scenario.checks.standard_checks import StandardChecks
@@ -139,7 +140,10 @@ def unfinished_starts(index: JournalIndex, memory: FactHistory) -> Iterator[NotC
 
 
 def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChecked]:
-    """Yield the facts of the file's own queries that no check reads, directly or through another fact."""
+    """Yield the facts of the file's own queries that no check reads, directly or through another fact.
+
+    Also yield the facts that a group drops from a preset, unless it defines them again.
+    """
     queries = [query for own in queries_by_group(scenario.network).values() for query in own]
     used = {
         *required_facts(scenario),
@@ -154,6 +158,15 @@ def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChec
         used.update(re.findall(r"\w+", str([*query.facts.values()])) if query.is_derived else ())
     for fact in sorted(facts_of(query for query in queries if not (query.preset or query.use)) - used):
         yield NotChecked("facts", "add an 'expect' if it matters", "unused", fact)
+    dropped = {
+        (fact, query.preset)
+        for own in queries_by_group(scenario.network).values()
+        for query in own
+        for fact in set(query.dropped) - facts_of(own)
+        if not is_peer_fact(fact)
+    }
+    for fact, preset in sorted(dropped):
+        yield NotChecked("facts", f"dropped from the preset '{preset}' by 'without'", "unused", fact)
 
 
 def verification(scenario: Scenario) -> Iterator[NotChecked]:

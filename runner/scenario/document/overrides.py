@@ -62,6 +62,7 @@ def assemble(
         _include_network_file(assembly, Path(network), Position("--network"))
     for override in sets:
         _apply_override(assembly, override)
+    document.spell_versions()
     # Last, because an override may have changed which file ``network`` names.
     return with_network(assembly)
 
@@ -248,6 +249,8 @@ def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:
     """
     current = data
     for depth, part in enumerate(parts):
+        if depth and parts[depth - 1] == "versions" and parts[0] in ("network", "nodes", "versions"):
+            return [[*parts[:depth], *_with_version_name(parts[depth:], current)]]
         if isinstance(current, dict):
             current = current.get(part)
         elif not isinstance(current, list):
@@ -261,6 +264,18 @@ def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:
         else:
             current = current[int(part)] if part.isdigit() and int(part) < len(current) else None
     return [parts]
+
+
+def _with_version_name(parts: list[str], versions: Any) -> list[str]:
+    """Join the first parts of a path below ``versions`` into one name: ``1.4.2.run`` has two parts.
+
+    The name is the longest that is declared, and takes any further parts that begin with a digit.
+    """
+    declared = versions if isinstance(versions, dict) else {}
+    length = max((end for end in range(1, len(parts) + 1) if ".".join(parts[:end]) in declared), default=1)
+    while length < len(parts) and parts[length][:1].isdigit():
+        length += 1
+    return [".".join(parts[:length]), *parts[length:]]
 
 
 def _resolve_path(assembly: Assembly, parts: list[str], position: Position) -> Loc | None:

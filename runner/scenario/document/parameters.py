@@ -212,7 +212,8 @@ class Substitution:
         value = self.values[parameter]
         if is_payload(loc) or _is_request_setting(loc):
             return value
-        if loc[:2] == ("network", "accept") and isinstance(value, int | float):  # a version such as 1.10
+        may_be_version = loc[:2] == ("network", "accept") or loc[-2:] == ("upgrade", "to") or _is_version(loc)
+        if may_be_version and isinstance(value, int | float):  # such as 1.10
             return self._source_text(parameter)
         return self._source_text(parameter).replace("$", "$$") if in_command else value
 
@@ -349,6 +350,11 @@ class Substitution:
             unknown = UnknownName(f"{message}: {remedy}", name, similar)
         declarations = ("parameters", *(_VARIABLE_DECLARATIONS if loc[0] in _PER_NODE_SECTIONS else ()))
         self.report.add(loc, unknown, settle=True, depends_on=declarations)
+
+
+def _is_version(loc: Loc) -> bool:
+    """Return whether a path is that of a group's ``version``."""
+    return tuple(part for part in loc if isinstance(part, str)) == ("network", "nodes", "version")
 
 
 def recorded(values: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:

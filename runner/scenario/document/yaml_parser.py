@@ -15,7 +15,7 @@ from typing import Any, cast
 
 import yaml
 
-from runner.scenario.problems import Loc, Position, Problem, typo_hint
+from runner.scenario.problems import Loc, Position, Problem, typo_hint, value_at
 from runner.yaml_size import MAX_DEPTH, MAX_VALUES
 
 MAX_BYTES = 1 << 20
@@ -65,6 +65,14 @@ class Document:
             loc = loc[:-1]
         return self.values.get(loc, Position("", 1, 1))
 
+    def spell_versions(self) -> None:
+        """Turn each upgrade's target back into its source text, so that copies of it keep ``1.10``."""
+        for loc, text in self.scalar_texts.items():
+            if loc[:1] == ("timeline",) and loc[2:] == ("upgrade", "to"):
+                upgrade = value_at(self.data, loc[:-1])
+                if isinstance(upgrade, dict) and type(upgrade.get("to")) in (int, float):
+                    upgrade["to"] = text
+
 
 class _Stop(Exception):
     """Aborts parsing after a fatal problem."""
@@ -108,6 +116,7 @@ def read(text: str | bytes, file: str) -> Document:
             builder.take(event)
         if builder.slips:
             raise _Stop  # the data is not what the author meant, so further errors would mislead
+        document.spell_versions()
     except _Stop:
         document.data = None
         document.problems += [

@@ -121,7 +121,7 @@ def _unsupported_keys(kind: type[DiscoveredGroup], network: Mapping[str, Any]) -
 
 def _with_source_text(group: dict[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
     """Return a group with its text values as written, not as the numbers or booleans that YAML reads."""
-    verbatim = restore_source_text(group, loc, ("find", "data", "log"), context)
+    verbatim = restore_source_text(group, loc, ("find", "data", "log", "version"), context)
     if isinstance(verbatim.get("ready"), dict):
         verbatim["ready"] = restore_source_text(verbatim["ready"], (*loc, "ready"), ("http", "log"), context)
     return verbatim

@@ -15,6 +15,7 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, Values, format_value, graph_criterion
+from faults.upgrade import VersionName
 from runner.limits import MAX_NODES
 from runner.networks.description import Argument, NodeList, PortField, StopSettings, Version
 from runner.networks.drivers import DRIVERS, driver_keys
@@ -102,9 +103,9 @@ class GroupFields(Values):
     """
     zones: str | list[str] | dict[str, int] | None = None
     """Zones of the nodes: one value, a list assigned round-robin, or node counts per zone."""
-    version: NameField | None = None
-    """Name of the initial version. The devnet uses ``v1``."""
-    versions: Annotated[dict[NameField, Version], Field(min_length=1, default_factory=dict)]
+    version: VersionName | None = None
+    """Name of the initial version, such as ``1.4.2``. The devnet uses ``v1``."""
+    versions: Annotated[dict[VersionName, Version], Field(min_length=1, default_factory=dict)]
     """Other versions of the program, by name, for the ``upgrade`` fault."""
     helper: bool = False
     """Marks a supporting service, such as a proxy or database. Helpers are not in the graph, the quorum or

@@ -30,7 +30,7 @@ from runner.scenario.document.pydantic_errors import keys_of, validate_model
 from runner.scenario.document.verbatim_scalars import restore_source_text
 from runner.scenario.files.preset_files import INSTALLED, PresetFile, is_external, read_external
 from runner.scenario.model import ForeignProgram, Group, Network, Observe
-from runner.scenario.observers import observe_fields
+from runner.scenario.observers import dropped_facts, observe_fields
 from runner.scenario.observers.call_fields import read_calls
 from runner.scenario.observers.observe_fields import (
     QUERY_KINDS,
@@ -39,7 +39,7 @@ from runner.scenario.observers.observe_fields import (
     check_headers,
     query_request,
 )
-from runner.scenario.problems import Loc, UnknownName, misspelt
+from runner.scenario.problems import Loc, UnknownName, available, misspelt
 
 PRESETS = Path(runner.observers.__file__).parent / "presets"
 ObserveField = Annotated[
@@ -188,6 +188,9 @@ def _read_item(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -
         context.mention("interval", fields.every, (*loc, "every"))
     if fields.use is not None:
         return _read_preset_item(fields, raw, loc, context)
+    if fields.without is not None:
+        text = "'without' drops facts of a preset: add 'use', or remove the fact from this query"
+        context.report.add((*loc, "without"), text, key=True)
     kind = next((candidate for candidate in QUERY_KINDS if getattr(fields, candidate) is not None), None)
     # An item without a request derives its facts from other facts.
     if kind is None and fields.facts and raw.keys() <= {"facts", "layer", "units"}:
@@ -262,12 +265,31 @@ def _read_preset_item(
     if fields.http and not any(query.http or query.rpc or query.prometheus for query in queries):
         text = f"preset '{use}' takes no URL path: remove 'http', or add your own query as another list item"
         context.report.add((*loc, "http"), text, key=True)
+    queries = _without_facts(queries, fields.without or (), use, (*loc, "without"), context)
     for query in (*queries, *(call.request for call in preset_calls(queries))):
         if query.command:
             _record_program(query, loc, context)
     context.withdrawn_facts |= WITHDRAWN_FACTS.get(use, {})
     overrides = _to_observe(fields, raw={})
     return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
+
+
+def _without_facts(
+    queries: tuple[Observe, ...], facts: Sequence[str], use: str, loc: Loc, context: Context
+) -> tuple[Observe, ...]:
+    """Return a preset's queries without these facts, and report those that it cannot drop."""
+    if not facts:
+        return queries
+    if any(query.use for query in queries):
+        context.report.add(loc, f"the built-in observer '{use}' cannot drop facts: waive a check instead")
+        return queries
+    known = sorted(facts_of(queries))
+    for fact in (one for one in facts if one not in known):
+        text = f"the preset '{use}' has no fact '{fact}'"
+        context.report.add(loc, UnknownName(text, fact, known, available(known, limit=len(known))))
+    remaining = dropped_facts.without(queries, set(facts).intersection(known))
+    context.withdrawn_facts |= dict.fromkeys(remaining[0].dropped, f"'without' drops it from '{use}'")
+    return remaining
 
 
 def _check_preset_keys(fields: ObserveFields, loc: Loc, context: Context) -> None:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Literal, Protocol
 
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationError, WrapValidator, model_validator
 
-from faults.fields import Duration, DurationField, Values, as_list, format_value, problem
+from faults.fields import Duration, DurationField, NamesField, Values, as_list, format_value, problem
 from runner.networks.description import Argument, FactName, Observe, PortField
 from runner.networks.secret_fields import SecretFields
 from runner.networks.tls import TlsField
@@ -162,6 +162,10 @@ class ObserveFields(Values):
     short: ClassVar[str | None] = "use"
     use: str | None = None
     """Name of a preset, or the path of a preset file."""
+    without: NamesField | None = None
+    """Facts of the preset to drop, such as ``[synced]``. Facts that the preset computes from them are dropped
+    too. Verdicts list them as not checked, unless a query of your own defines them again.
+    """
     http: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
     """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``. With ``use``, the path under which
     the preset's requests go, such as ``/ext/bc/C/rpc``.

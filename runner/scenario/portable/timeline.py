@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
@@ -230,7 +231,7 @@ def _upgrades(step: RawStep, traits: Traits) -> Iterator[RawStep]:
     for number, (version, nodes) in enumerate(targets.items()):
         upgrade = {**step, UPGRADE: fault | {"of": nodes, "to": version}}
         if len(targets) > 1:
-            upgrade["name"] = f"{name}-{version}" if number else name
+            upgrade["name"] = f"{name}-{re.sub('[.+]', '-', version.lower())}" if number else name
         if number < len(targets) - 1:
             upgrade.pop(MEASURE, None)
         if number and not timing:

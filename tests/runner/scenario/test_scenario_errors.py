@@ -367,8 +367,8 @@ NETWORKS = {
         "did you mean 'never-syncs'?",
     ),
     "a name that is no version's": (
-        TWO + "    - {group: b, run: [x], versions: {V2: «{run: [y]}}}\n",
-        "did you mean 'v2'?",
+        TWO + "    - {group: b, run: [x], versions: {v/2: «{run: [y]}}}\n",
+        "did you mean 'v-2'?",
     ),
     "observer without a similar name": (
         NETWORK.replace("}}", "}, observe: «tendermint_like}"),
