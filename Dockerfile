@@ -8,9 +8,9 @@ RUN python3 -m venv /opt/seatrial \
     && /opt/seatrial/bin/pip install --no-cache-dir -c constraints.txt '.[chaostoolkit,evm,grpc,kubernetes]'
 
 FROM ${BASE}
-# OpenSSH is for the ssh driver and for signing evidence.
+# e2fsprogs is for power losses and slow disks, OpenSSH for the ssh driver and for signing evidence.
 RUN apt-get update \
-    && apt-get install -y --no-install-recommends openssh-client \
+    && apt-get install -y --no-install-recommends e2fsprogs openssh-client \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /opt/seatrial /opt/seatrial
 ENV PATH=/opt/seatrial/bin:$PATH

@@ -1,11 +1,12 @@
 """The shell steps of the CI recipes, run against a local repository and a stand-in for Seatrial."""
 
 import os
+import re
 import subprocess
 
 import pytest
 
-from tests.builders.ci_recipes import PROGRAM, recipes
+from tests.builders.ci_recipes import FOLDER, PROGRAM, recipes
 
 STAND_IN = """#!/bin/sh
 [ "$1" = heal ] && { echo "$*" > healed; exit; }
@@ -88,3 +89,10 @@ def test_an_unedited_recipe_runs_the_standard_gate_and_pushes_nothing(project, t
     assert not project.failed
     assert (tmp_path / "job1/arguments").read_text().startswith("gate --network network.yaml --allow-exec ")
     assert not (tmp_path / "origin/.git/refs/notes").exists()
+
+
+@pytest.mark.parametrize(
+    "file", [FOLDER / "gitlab.yml", FOLDER.parents[1] / "Dockerfile"], ids=["gitlab", "image"]
+)
+def test_the_debian_images_get_mkfs_for_power_losses(file):
+    assert re.search(r"^[^#]*apt-get install [^#\n]*e2fsprogs", file.read_text(), re.M)

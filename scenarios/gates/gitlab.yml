@@ -14,6 +14,7 @@ gate:
     GIT_DEPTH: "0"
   script:
     - python3 -m venv /tmp/venv && /tmp/venv/bin/pip install -q "seatrial[evm,grpc,kubernetes] @ $SEATRIAL_SOURCE"
+    - apt-get update -qq && apt-get install -y -qq --no-install-recommends e2fsprogs   # for power losses
     - |
       # Seatrial needs the engine's processes and files, which a docker:dind service would hide.
       if grep -Eqs '^[^#]*driver\W+docker' "$NETWORK"; then

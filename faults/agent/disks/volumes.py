@@ -10,9 +10,11 @@ snapshot, the volume holds only the upper layer of an overlay.
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import fcntl
 import os
+import stat
 import struct
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -273,6 +275,20 @@ def _loop_config(image_fd: int, name: str) -> bytes:
     )
 
 
+def _open_loop_device(number: int) -> int:
+    """Open a loop device, also if it has no file: a container's ``/dev`` is a copy from its start."""
+    with contextlib.suppress(FileNotFoundError):
+        return os.open(f"/dev/loop{number}", os.O_RDWR | os.O_CLOEXEC)
+    with open(f"/sys/block/loop{number}/dev") as file:
+        major, minor = map(int, file.read().split(":"))
+    path = f"/dev/.seatrial-{os.urandom(8).hex()}"
+    os.mknod(path, stat.S_IFBLK | 0o600, os.makedev(major, minor))
+    try:
+        return os.open(path, os.O_RDWR | os.O_CLOEXEC)
+    finally:
+        os.unlink(path)
+
+
 def _attach(image_fd: int, name: str) -> int:
     """Attach the image to a free loop device labelled with the node's ``name``, and return its descriptor.
 
@@ -282,7 +298,7 @@ def _attach(image_fd: int, name: str) -> int:
     try:
         for _ in range(_TRIES):
             device_number = fcntl.ioctl(control_fd, _LOOP_GET_FREE)
-            device_fd = os.open(f"/dev/loop{device_number}", os.O_RDWR | os.O_CLOEXEC)
+            device_fd = _open_loop_device(device_number)
             try:
                 fcntl.ioctl(device_fd, _LOOP_CONFIGURE, _loop_config(image_fd, name))
                 return device_fd

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from faults.agent.storage.power import require_own_device
-from tests.builders.agent_client import Refused, node
+from tests.builders.agent_client import Agent, Refused, node
 from tests.builders.agent_lab import Lab, wait_for
 
 pytestmark = [pytest.mark.lab, pytest.mark.root]
@@ -161,3 +161,20 @@ def test_a_power_loss_is_disproved_if_the_node_still_answers(agent, tmp_path):
     assert agent.ask("command", argv=["nft", "flush", "ruleset"], env=dict(os.environ))["code"] == 0
     agent.change(1, OFF)
     assert agent.event("storage")["verified"] is False
+
+
+@pytest.mark.skipif(not os.access("/dev/loop-control", os.W_OK), reason="needs loop devices")
+def test_power_loss_works_in_a_container_whose_dev_lacks_the_loop_device(tmp_path):
+    copy_of_dev = (
+        f"mkdir {tmp_path}/dev && cd {tmp_path} && mount -t tmpfs copy dev"
+        ' && cp -a /dev/null /dev/urandom /dev/loop-control dev && mount --move dev /dev && exec "$@"'
+    )
+    with Agent(prefix=["unshare", "--mount", "sh", "-c", copy_of_dev, "sh"]) as agent:
+        start(agent, tmp_path)
+        agent.change(1, OFF)
+        assert agent.event("storage")["verified"] is True
+        assert sorted(os.listdir(f"/proc/{agent.process.pid}/root/dev")) == [
+            "loop-control",
+            "null",
+            "urandom",
+        ]
