@@ -8,7 +8,7 @@ from math import inf
 
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.state.occurrences import Event
 
 MAX_JUDGED_NODES = 100

@@ -20,8 +20,9 @@ from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.statuses import ExpectationStatus as Pending
 from runner.judge.signals.expressions import awaits_witness, conjuncts, is_cumulative, leaves
 from runner.predicates.logs.log import REPORT_LAG_S
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.reports.formatting import format_duration
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S, bind
+from runner.scenario.checks.standard_checks import bind
 from runner.scenario.checks.windows import within_and_hold
 from runner.scenario.model import All, Expectation, Named, Scenario, That
 from runner.scenario.standard.watch import is_watch, watch_opens

@@ -367,6 +367,8 @@ class WorkloadHistory:
     """Readers whose disk a fault wiped after blocks had been read there, and when."""
     run_has_finished: bool = False
     """Whether the whole journal has been processed."""
+    flawless_from: float | None = field(default=None, kw_only=True)
+    """If set, only the requests from this time on count, and they suffice however few they are."""
     counted_until: float = field(default=inf, kw_only=True)
     """Requests from this time on do not count yet, because a later fault decided their outcome."""
     missing: MissingWrites | None = None

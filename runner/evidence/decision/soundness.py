@@ -81,6 +81,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         causes=evidence.causes,
         measured_from=evidence.measured_from,
         is_average=evidence.is_average,
+        may_lag=evidence.may_lag,
         failing_period=evidence.failing_period,
         outages=evidence.outages,
         allowed_s=evidence.allowed_s,

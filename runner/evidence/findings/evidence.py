@@ -131,7 +131,9 @@ class Evidence:
     confirmations: Mapping[str, float] | None = None
     """For progress: ``confirmed`` by node, so that ``share`` can count the nodes of several layers."""
     is_average: bool = False
-    """Whether the result averages a period that ends now, so that a new failure shows only later."""
+    """Whether the result averages a period that ends now."""
+    may_lag: bool = False
+    """For an average: whether it may include a new failure that it shows only later."""
     failing_period: tuple[float, float] | None = None
     """For an average: the start and end of an ongoing, total failure, which the average may not show yet."""
     outages: Spans = NEVER

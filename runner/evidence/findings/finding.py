@@ -56,7 +56,9 @@ class Finding(NamedTuple):
     measured_from: float | None = None
     """For a rate: the start of the period over which it was measured."""
     is_average: bool = False
-    """Whether the result averages a period that ends now, so that a new failure shows only later."""
+    """Whether the result averages a period that ends now."""
+    may_lag: bool = False
+    """For an average: whether it may include a new failure that it shows only later."""
     failing_period: tuple[float, float] | None = None
     """For an average: the start and end of an ongoing, total failure, which the average may not show yet."""
     outages: Spans = NEVER

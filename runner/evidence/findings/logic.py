@@ -60,6 +60,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         confirmed=min(progress_confirmed_times, default=None),
         measured_from=max(rate_period_starts, default=None),
         is_average=any(part.is_average for part in (worst if base.early else parts)),
+        may_lag=any(part.may_lag for part in parts),
         failing_period=longest(part.failing_period for part in parts),
         excess=joined(part.excess for part in (worst if base.answer is Answer.VIOLATED else parts)),
         overdue_at=min((part.overdue_at for part in parts if part.overdue_at is not None), default=None),

@@ -14,7 +14,8 @@ from runner.judge.live.live_recovery import LiveRecovery
 from runner.judge.live.run_so_far import LATER_S, RunSoFar
 from runner.judge.standard.derivation import last_rise
 from runner.judge.standard.standard_frames import FaultGroup, fault_groups, in_effect_at, owed_recovery
-from runner.scenario.checks.standard_checks import RECOVERY, RECOVERY_HOLD_S
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
+from runner.scenario.checks.standard_checks import RECOVERY
 from runner.scenario.checks.waivers import conditions
 from runner.scenario.model import Expectation
 from runner.state.node_life import BACK_OFF_S

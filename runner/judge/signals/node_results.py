@@ -36,7 +36,7 @@ class NodeResults:
         reason: str,
         measured_from: float | None = None,
         *,
-        is_average: bool = False,
+        may_lag: bool = False,
     ) -> None:
         """Record the node's result at the sample taken at ``t``. A changed result starts a new period.
 
@@ -44,13 +44,15 @@ class NodeResults:
         to ``measured_from``, but not to before the unknown period. For example, a rate that is measured from
         10 s and first passes at 15 s counts as passing from 10 s.
 
-        ``is_average`` means that the result is an average, which shows a new failure only after a delay. The
+        ``may_lag`` means that the result is an average that shows a new failure only after a delay. The
         backdated time then does not prove that the pass lasted, so it is kept in ``hold_extension_s``.
         """
         self.reason = self.last[answer] = reason
         # ``_spans`` has the (start, result) of each period, and ``_ends`` the time of its last sample.
         if self._spans and self._spans[-1][1] is answer:  # the latest period continues
             self._ends[-1] = t
+            if answer is Answer.HELD and not may_lag:
+                self.hold_extension_s = 0.0
             return
         self.first.setdefault(answer, reason)
         start = t
@@ -58,7 +60,7 @@ class NodeResults:
             previous_start, previous_answer = self._spans[-1]
             if previous_answer is Answer.UNKNOWN:
                 start = min(t, max(measured_from, previous_start))
-        if is_average and answer is Answer.HELD:
+        if may_lag and answer is Answer.HELD:
             self.hold_extension_s = t - start
         self._spans.append((start, answer))
         self._ends.append(t)

@@ -139,8 +139,8 @@ class Signal:
         if self._streak is None:
             self._streak = self.periods[-1].start, t
         since, first_pass = self._streak
-        # An average shows a new failure late, so its hold counts from its first pass.
-        is_backdated_average = finding.is_average and since < first_pass
+        # An average may show a new failure late, and its hold then counts from its first pass.
+        is_backdated_average = finding.may_lag and since < first_pass
         self.awaits_proof = finding.confirmed is not None or is_backdated_average
         is_confirmed = finding.confirmed is None or finding.confirmed >= since - EPSILON
         is_aged = not is_backdated_average or t - first_pass >= (self._hold_s or 0.0) - EPSILON

@@ -19,9 +19,9 @@ from runner.judge.verdict.outcome import abnormal_end
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.window import Window
 from runner.judge.windows.window_result import resolve
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.records.blind_spots import Incident
 from runner.records.checks import DAMAGE
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from runner.scenario.checks.waivers import conditions, for_steps
 from runner.scenario.checks.windows import HOLD_S
 from runner.scenario.model import Expectation, Named, Scenario

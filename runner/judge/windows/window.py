@@ -473,7 +473,7 @@ class Window:
             results = self.nodes.get(node)
             if results is None:
                 results = self.nodes[node] = NodeResults()
-            results.feed(t, answer, reason, finding.measured_from, is_average=finding.is_average)
+            results.feed(t, answer, reason, finding.measured_from, may_lag=finding.may_lag)
 
     def unchecked_nodes(self) -> list[str]:
         """Return the nodes whose result was unknown at every sample, whatever the closing evaluation gave."""

@@ -10,7 +10,7 @@ from runner.plan import planner, times
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.plan.periods import expected_period_s
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.scenario.model import Step
 
 RECOVERY_S = RECOVERY_HOLD_S + 1

@@ -212,7 +212,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
                     *evidence.caveats,
                     f"{names(list(refusing))} counted as read-only before the faults",
                 )
-            elif tally(_recent_spans(load, [node], view).values()).success_rate < self.share:
+            elif tally(recent_spans(load, [node], view).values()).success_rate < self.share:
                 nodes[node] = Observed.GAP, "fails its requests, as it did before the first fault"
                 evidence = replace(evidence, remedy="fix that node, or exclude a read-only one with 'but'")
         return replace(evidence, nodes=nodes, caveats=caveats)
@@ -224,7 +224,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         averaged_s, before = recent_s(load, 1 if self.each else len(recipients)), baseline.requests
         if averaged_s <= 2 * RESOLUTION_S or evidence.counterexample or not before.acknowledged:
             return evidence
-        spans = _recent_spans(load, recipients, view, last_s=averaged_s).values()
+        spans = recent_spans(load, recipients, view, last_s=averaged_s).values()
         limit_ms = self._limit_ms(before.quantile_ms(self.percentile / 100), view)
         usually_slow = Tail(self.percentile, [], before).slower_than(limit_ms) / before.due
         late_ms = 1000 * max(stream.late_s(start, end) for stream, start, end in spans)
@@ -258,7 +258,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return limit_ms, None
         gaps = UsualGaps.of(load, baseline, self.latency, view)
         last_s = max(2 * gaps.allowed_s, recent_s(load, len(nodes)))
-        requests = slow_spells.acknowledged(_recent_spans(load, nodes, view, last_s).values())
+        requests = slow_spells.acknowledged(recent_spans(load, nodes, view, last_s).values())
         if view.phase == "after" and view.now.t - last_s < view.deadline:  # the outage itself is no gap
             requests = list(slow_spells.after_first_spell(requests, limit_ms))
         is_usual, excess = gaps.explain(requests, limit_ms, view)
@@ -269,7 +269,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     def _examine_each(
         self, load: WorkloadHistory, recipients: list[str], baseline: Baseline, view: View
     ) -> Evidence:
-        recent = {node: tally(_recent_spans(load, [node], view).values()) for node in recipients}
+        recent = {node: tally(recent_spans(load, [node], view).values()) for node in recipients}
         pairings, attempts = node_baselines(baseline, recent), []
 
         def attempt(requests: WorkloadHistory, usual: Mapping[str, Baseline]) -> dict[str, Evidence]:
@@ -285,7 +285,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         # If a role moved during the evaluated period, two nodes each have the requests of both roles.
         if have_roles(baseline):
             rounds = TAIL_REQUESTS * fewest_requests(self.percentile) + MIN_REQUESTS
-            spans = _recent_spans(load, recipients, view, last_s=rounds * load.streams[recipients[0]].every)
+            spans = recent_spans(load, recipients, view, last_s=rounds * load.streams[recipients[0]].every)
             streams = {**load.streams, **by_role(spans, pairings[0])}
             roles = attempt(replace(load, streams=streams), pairings[0])
             if not failures(roles):
@@ -300,10 +300,10 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
         averaged_s = recent_s(load, len(recipients))
         start = max(_counted_since(load, view), now - averaged_s)
-        spans = _recent_spans(load, recipients, view)
+        spans = recent_spans(load, recipients, view)
         recent_by_node = {node: tally([span]) for node, span in spans.items()}
         recent = total(recent_by_node.values())
-        if recent.due < MIN_REQUESTS:
+        if recent.due < (MIN_REQUESTS if load.flawless_from is None else 1):
             text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             if not load.run_has_finished and view.now.t - now > SILENT_S:
                 text = f"a request from {view.at(now)} has no response yet"
@@ -347,7 +347,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
                 evidence = replace(evidence, failing_period=failing_period(spans, limit_ms, read_only))
             resumed = service_start(spans.values(), limit_ms)
             if evidence.summary:  # a summary means a pass
-                evidence = replace(evidence, measured_from=resumed, is_average=True)
+                evidence = replace(evidence, measured_from=resumed, is_average=True, may_lag=True)
             elif (
                 start < resumed <= view.deadline + load.every  # the last failure precedes the deadline
                 and not failed_after_serving(spans.values(), limit_ms)
@@ -382,7 +382,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     ) -> Evidence:
         """Add the check of the percentile, which needs more requests than the median that has ``passed``."""
         is_recovery = view.phase == "after"
-        spans = _recent_spans(load, recipients, view, last_s=inf)
+        spans = recent_spans(load, recipients, view, last_s=inf)
         if len(recipients) == 1:  # the median has shown a whole outage, which must not count again
             [(node, (stream, start, end))] = spans.items()
             start = end_of_outage(stream, start, end, limit_ms, recent_s(load, 1))
@@ -567,10 +567,12 @@ def _interrupted_at(load: WorkloadHistory, nodes: Iterable[str], baseline: Basel
 
 def _counted_since(load: WorkloadHistory, view: View) -> float:
     """Return when the workload had started, the window had opened and the fault had taken effect."""
-    return load.started_at if view.phase == "before" else max(load.started_at, view.since, view.onset or 0.0)
+    if view.phase == "before":
+        return load.started_at
+    return max(load.started_at, view.since, view.onset or 0.0, load.flawless_from or 0.0)
 
 
-def _recent_spans(
+def recent_spans(
     load: WorkloadHistory, nodes: list[str], view: View, last_s: float | None = None
 ) -> dict[str, tuple[Stream, float, float]]:
     """Return each node's requests with the period to evaluate, which begins after its last downtime."""
@@ -604,6 +606,7 @@ def _of_each(by_node: Mapping[str, Evidence]) -> Evidence:
             (own.measured_from for own in parts if own.measured_from is not None), default=None
         ),
         is_average=any(own.is_average for own in parts),
+        may_lag=any(own.may_lag for own in parts),
         failing_period=longest(own.failing_period for own in parts),
         excess=joined(own.excess for own in parts if bool(own.counterexample) == bool(worst.counterexample)),
     )

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Container, Iterable, Mapping
 from itertools import pairwise
 from math import inf
 
+from runner.evidence.findings.spans import Spans
 from runner.workload.history import ACKNOWLEDGED, ERROR, REFUSED, UNKNOWN, Stream, latency_ms
 
 STEADY_REQUESTS = 3
+_INSTANT_S = 1e-3
 
 
 def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> float:
@@ -38,6 +41,19 @@ def end_of_outage(stream: Stream, start: float, end: float, limit_ms: float, lea
     outage = bytes(round(least_s / stream.every))
     at = served.rfind(outage)
     return start if at < 0 else stream.due(first + at + len(outage))
+
+
+def failures(spans: Iterable[tuple[Stream, float, float]], *, may_reject: bool) -> Spans:
+    """Return the times at which requests were not acknowledged. With ``may_reject``, a rejection is none."""
+    harmless = (REFUSED, ERROR) if may_reject else ()
+    table = bytes(outcome < ACKNOWLEDGED and outcome not in harmless for outcome in range(256))
+    periods = []
+    for stream, start, end in spans:
+        first, stop = stream.from_(start), stream.from_(end)
+        failed = stream.outcomes[first:stop].translate(table).ljust(stop - first, b"\1")
+        for run in re.finditer(b"\1+", failed):
+            periods.append((stream.due(first + run.start()), stream.due(first + run.end() - 1) + _INSTANT_S))
+    return Spans(periods)
 
 
 def failed_after_serving(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> bool:

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from math import ceil
+from dataclasses import replace
+from math import ceil, inf
 
 from runner.evidence.decision import time_alignment
 from runner.evidence.decision.view import View
@@ -15,11 +16,15 @@ from runner.predicates.chain.chain_comparison import Disagreement
 from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.processes.up import Up
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
-from runner.predicates.service.serves import Serves, evaluation_time
+from runner.predicates.service.serves import Serves, evaluation_time, recent_spans
+from runner.predicates.service.service_start import failures
 from runner.predicates.service.workload import MIN_REQUESTS, recent_s
 from runner.predicates.service.workload_coverage import unacknowledged_remedy
 from runner.workload.history import WorkloadHistory, tally
 
+RECOVERY_HOLD_S = 5.0
+LIVE_MARGIN_S = 1.0
+"""A run in progress waits this much longer: its verdict may open the window later, and close it earlier."""
 MAX_TIE_DEPTH = 2
 _FAILURE_WORDS = {"refused": "its port refuses the connection"}
 
@@ -71,13 +76,19 @@ class KeepsUp(Agree):
 
 
 class EachServes(Serves):
-    """``serves`` whose steady state allows read-only replicas: nodes that reject every request."""
+    """``serves`` whose steady state allows read-only replicas: nodes that reject every request.
+
+    A recovery need not wait for each node's average once no request has failed for a whole hold, in which
+    ten were sent, and one to each node. From then on, a node is judged by its requests so far.
+    """
 
     allows_replicas = True
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Before the faults, require some acknowledgements. Later, compare each node with that time."""
         recipients = [node for node in view.judged(self) if node in load.streams]
+        if view.phase == "after" and recipients:
+            return self._examine_recovery(load, recipients, view)
         if view.phase != "before" or not recipients:
             return super().examine_load(load, view)
         now = evaluation_time(load, recipients, view)
@@ -100,6 +111,23 @@ class EachServes(Serves):
         read_only = [node for node, requests in recent.items() if not requests.acknowledged]
         note = f"{names(read_only)} rejected every request of {load.name}, which counts as read-only"
         return Evidence(summary="requests are served", nodes=nodes, caveats=(note,) if read_only else ())
+
+    def _examine_recovery(self, load: WorkloadHistory, recipients: list[str], view: View) -> Evidence:
+        baseline = self._baseline(load, recipients, view)
+        if isinstance(baseline, Gap):
+            return super().examine_load(load, view)
+        spans = recent_spans(load, recipients, view, last_s=inf).values()
+        opens, now = max(start for _, start, _ in spans), min(end for _, _, end in spans)
+        has_replicas = any(own.codes and not own.acknowledged for own in baseline.by_node.values())
+        failed = failures(spans, may_reject=has_replicas).clip(opens)
+        needed_s = max(RECOVERY_HOLD_S - LIVE_MARGIN_S / 2, recent_s(load, len(recipients)))
+        needed_s += 0.0 if load.run_has_finished else LIVE_MARGIN_S
+        starts, ends = [opens, *(end for _, end in failed)], [*(start for start, _ in failed), now]
+        flawless = next(((a, b) for a, b in zip(starts, ends, strict=True) if b - a >= needed_s), None)
+        if flawless is None:
+            return super().examine_load(load, view)
+        evidence = super().examine_load(replace(load, flawless_from=flawless[0]), view)
+        return replace(evidence, may_lag=False) if flawless[1] == now else evidence
 
     def _steady_s(self, load: WorkloadHistory, recipients: list[str], view: View) -> float:
         return max(view.lately_s, _examined_s(load, recipients))

@@ -9,6 +9,7 @@ from typing import Any
 
 from faults.fields import Duration
 from runner.predicates.chain.progress import Progress
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver, Derived, NotChecked
 from runner.scenario.checks.waivers import WHOLE_RUN, covers, is_lasting, remaining, waivers_of
@@ -25,7 +26,6 @@ from runner.scenario.standard.deadline import Deadline, deadline_of
 from runner.scenario.standard.watch import WATCH, pace_conditions
 
 STEADY, RECOVERY = "steady state", "full recovery"
-RECOVERY_HOLD_S = 5.0
 OFFLINE_IDLE_S = 20.0
 """How long a single node on existing data is watched for a new block."""
 MISSING = 0.5

@@ -11,8 +11,8 @@ from runner.plan.edits import InvalidStep, scenario_with_steps
 from runner.plan.periods import period_s
 from runner.plan.planner import make
 from runner.plan.render.duration import expected_duration_s
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.scenario import load
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from tests.builders.simulated_engine import simulated_run
 
 NETWORK = {"driver": "local", "nodes": {"count": 4, "use": "devnet", "versions": {"v2": {}}}}

@@ -7,7 +7,7 @@ import pytest
 
 from runner.engine.stall_extension import StallExtension
 from runner.judge.judge import judge
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from tests.builders.simulated_engine import simulated_run
 
 pytestmark = pytest.mark.long

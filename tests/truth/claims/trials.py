@@ -11,9 +11,9 @@ from unittest.mock import patch
 from runner.devnet.simulation import Simulation
 from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.records.blind_spots import CaughtDefect
 from runner.scenario import load
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from runner.scenario.model import Scenario
 from tests.builders.formats import OWN_CHECKS
 from tests.builders.journals import EVERY, ZERO, Journal, World, names

@@ -4,8 +4,8 @@ import pytest
 
 from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
+from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.scenario import load
-from runner.scenario.checks.standard_checks import RECOVERY_HOLD_S
 from tests.builders.journals import Journal, World, names
 
 pytestmark = pytest.mark.long
