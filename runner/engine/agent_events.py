@@ -19,6 +19,7 @@ from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
 from runner.judge.live.live_judge import LiveJudge
 from runner.networks.base import group_of
+from runner.networks.description import Network
 from runner.records.events.nodes import PlaceEvent
 from runner.records.events.observations import SampleEvent, StopSampleEvent
 from runner.records.events.run import ProgressEvent
@@ -203,9 +204,7 @@ class AgentEvents:
             if self._helpers.accepts_exit(event["node"], is_ready=is_ready):
                 event = {**event, "expected": True}
         if name == "stopping":
-            stop = group_of(self._live.driver.network, event["node"]).stop
-            event = {**event, "clean_codes": stop.clean_codes} if stop and stop.clean_codes else event
-            event = {**event, "strict": True} if self._live.driver.network.checks_stop_codes else event
+            event = {**event, **_stop_terms(self._live.driver.network, event["node"])}
         if name in ("started", "resumed"):
             self._record_start(event)
         if name in ("started", "exited"):
@@ -317,3 +316,16 @@ class AgentEvents:
 
     def _run_time(self, at: float) -> float:
         return self._live.clock.from_monotonic(at)
+
+
+def _stop_terms(network: Network, node: str) -> dict[str, Any]:
+    """Return the fields of a ``stopping`` event that say which exit codes are clean."""
+    group = group_of(network, node)
+    terms: dict[str, Any] = {}
+    if group.stop and group.stop.clean_codes:
+        terms["clean_codes"] = group.stop.clean_codes
+    if network.checks_stop_codes:
+        terms |= {"strict": True, "learns_codes": True}
+        if any(one.versions for one in network.groups):
+            terms["previous_version"] = group.version or ""
+    return terms

@@ -117,6 +117,11 @@ class ProcessIndex:
         self._awaiting_final_stop: set[str] = set()
         self.started_at: dict[str, float] = {}
         self._last_stop: dict[str, Stop] = {}
+        self._groups: dict[str, str] = {}
+        self._versions: dict[str, set[str]] = {}
+        """Node → the named versions that it has been started with."""
+        self._previous_codes: dict[str | None, set[int]] = {}
+        """Group → the exit codes of its previous version's clean stops."""
         self.deployment_exits: set[str] = set()
         """The nodes that exited during their deployment, and were restarted."""
         self.ambiguous: dict[str, str] = {}
@@ -160,6 +165,8 @@ class ProcessIndex:
             # The node was started, or was discovered (``place``) with running processes.
             self._stopped_by_fault_at.pop(event["node"], None)
             self.started_at[event["node"]] = t
+            if event["event"] == "started" and (version := event.get("version")):
+                self._versions.setdefault(event["node"], set()).add(version)
             # The node runs again, so close its open period of being stopped.
             if spans := self._stopped.get(event["node"]):
                 stopped_at, stopped_until = spans[-1]
@@ -179,6 +186,7 @@ class ProcessIndex:
             self._events_lost_since.setdefault(event["host"], self._link_lost_at.get(event["host"], 0.0))
         elif event["event"] == "run":
             self.records_coverage = bool(event.get("watches_processes"))
+            self._groups = {node["name"]: node.get("group") or "" for node in event.get("nodes", ())}
             self._hosts = {node["name"]: node.get("host") or "" for node in event.get("nodes", ())}
         elif event["event"] == "final_stop":
             self._awaiting_final_stop = set(event["nodes"])
@@ -222,6 +230,9 @@ class ProcessIndex:
             begun = Stop.of(event)
             begun.is_final = node in self._awaiting_final_stop
             begun.process_started = self.started_at.get(node, -inf)
+            if (previous := event.get("previous_version")) is not None:
+                begun.is_previous = self._versions.get(node, set()) <= {previous}
+                begun.previous_codes = tuple(self._previous_codes.get(self._groups.get(node), ()))
             self._awaiting_final_stop.discard(node)
             if begun.is_final or not self.is_torn_down:
                 self.stops.append(self._last_stop.setdefault(node, begun))
@@ -241,7 +252,11 @@ class ProcessIndex:
         for found in (self.crashes, self.suspects):
             found[:] = [one for one in found if not (one.in_stop and (one.node, one.t) == (node, stop.end))]
         stop.is_planned = self.halts.explains(node, stop.end, code, stop.text or "")
-        if stop.signal in GRACEFUL and not stop.is_planned and stop.outcome in ("crashed", "unknown"):
+        if stop.signal not in GRACEFUL or stop.is_planned:
+            return
+        if stop.is_previous and stop.outcome == "clean" and stop.code is not None:
+            self._previous_codes.setdefault(self._groups.get(node), set()).add(stop.code)
+        if stop.outcome in ("crashed", "unknown"):
             found = self.crashes if stop.outcome == "crashed" else self.suspects
             is_forced = stop.forced and code == -SIGKILL
             found.append(Crash(stop.end, node, code, program, stop.text or "", True, is_forced=is_forced))

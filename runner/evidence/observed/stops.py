@@ -5,11 +5,13 @@ that of the program; of several servers, one that failed decides. The first outc
 
 - *crashed*, which violates ``no_crash``. A process dies of a fatal signal (also as 128 + n) or exits with
   Rust's 101, or someone else kills the program, unless ``clean_codes`` lists that code. Or a process fails
-  after a logged panic, a thread dies, or ``clean_codes`` omits the program's code. If the stop signal of a
-  pod or an upgraded image is unknown, the default codes allow SIGTERM, SIGINT and SIGQUIT.
+  after a logged panic, a thread dies, or ``clean_codes`` omits the program's code. The default codes are 0,
+  that of the stop signal, and those with which the group's previous version stopped. If the stop signal of a
+  pod or an upgraded image is unknown, they allow SIGTERM, SIGINT and SIGQUIT.
 - *interrupted*: a ``kill`` fault or the end of the run came first.
 - *forced*: the timeout passed, or a ``pause`` began. The run is inconclusive.
 - *unknown*: the code is Go's 2 and no panic was found, or ``clean_codes`` is set and the code cannot be read.
+  Or the code is unusual, and neither ``clean_codes`` nor a stop of the previous version shows what is normal.
 - *clean*. A caveat quotes a recovered panic, or any process's unusual exit code.
 
 Stops of the final heal are not judged. A ``kill`` that ends during a stop waits for the exit, and is
@@ -66,6 +68,11 @@ class Stop:
     """The longest that it can take, with the platform's hooks."""
     is_strict: bool = False
     success_codes: Sequence[int] = ()
+    learns_codes: bool = False
+    is_previous: bool = False
+    """Whether the node has run only the previous version, whose exit codes are normal by definition."""
+    previous_codes: Sequence[int] = ()
+    """The codes with which that version has stopped cleanly in the node's group."""
 
     @classmethod
     def of(cls, event: Mapping[str, Any]) -> Stop:
@@ -80,6 +87,7 @@ class Stop:
             limit_s=event.get("limit_s", event["timeout_s"]),
             is_strict=event.get("strict", False),
             success_codes=event.get("success_codes", ()),
+            learns_codes=event.get("learns_codes", False),
         )
 
     def finish(self, event: Mapping[str, Any]) -> None:
@@ -93,6 +101,17 @@ class Stop:
     @property
     def _usual_codes(self) -> tuple[int, ...]:
         return 0, *(128 + number for number in self.signal_numbers)
+
+    @property
+    def _default_codes(self) -> tuple[int | None, ...]:
+        return *self._usual_codes, *self.success_codes, *map(_shell_code, self.previous_codes)
+
+    @property
+    def unexplained_code(self) -> int | None:
+        """The exit code, as a shell reports it, if nothing shows whether that code is normal."""
+        status = _shell_code(self.code)
+        is_open = self.learns_codes and not (self.is_previous or self.previous_codes or self.clean_codes)
+        return status if is_open and status not in self._default_codes else None
 
     @property
     def unusual_exit(self) -> tuple[str, int] | None:
@@ -115,8 +134,10 @@ class Stop:
                 return program, code
         if self.thread_died:  # only the main thread sets the exit code
             return "", self.code
-        defaults = (*self._usual_codes, *self.success_codes)
-        clean_codes = self.clean_codes or (defaults if self.is_strict else None)
+        knows_codes = (
+            self.is_strict and (self.previous_codes or not self.learns_codes) and not self.is_previous
+        )
+        clean_codes = self.clean_codes or (self._default_codes if knows_codes else None)
         is_listed = clean_codes is None or _shell_code(self.code) in (None, *clean_codes)
         return None if is_listed or self.forced else ("", self.code)
 
@@ -133,7 +154,10 @@ class Stop:
             return "interrupted"
         if self.clean_codes is not None:
             return "unknown" if self.code is None else "clean"
-        if self.code in self.success_codes and self.text is not None:
+        if self.unexplained_code is not None:
+            return "unknown"
+        is_normal = self.is_previous or self.code in (*self.success_codes, *self.previous_codes)
+        if is_normal and self.text is not None:
             return "clean"
         return "unknown" if self.code == _GO_PANIC else "clean"  # the panic may be in another file
 

@@ -184,4 +184,9 @@ def _gaps(view: View, targets: Collection[str]) -> dict[str, Gap]:
             remedy = _PROBE_UNKNOWN if suspect.probe else remedy
             text = f"may have crashed at {view.at(suspect.t)} ({suspect.how})"
             gaps[suspect.node] = Gap(text, _IN_STOP if suspect.in_stop else remedy)
+    for stop in _stops(view):
+        if stop.node in targets and stop.outcome == "unknown" and (code := stop.unexplained_code):
+            line = f"if that code is normal, give its group stop: {{clean_codes: [0, {code}]}}"
+            text = f"ended a graceful stop at {view.at(stop.end)} with exit code {code}; {line}"
+            gaps[stop.node] = Gap(text, "check the end of the node's log for an error")
     return gaps

@@ -57,6 +57,10 @@ class StoppingEvent(FromHost):
     """When the agent sends SIGKILL, if the platform has not."""
     strict: NotRequired[bool]
     """Without ``clean_codes``, only 0 and the signal's code are clean."""
+    learns_codes: NotRequired[bool]
+    """So are the codes of the previous version's stops. Without any, another code is unknown."""
+    previous_version: NotRequired[str]
+    """The version that the node's group begins with, if the network has ``versions``; empty if unnamed."""
 
 
 class StoppedEvent(FromHost):

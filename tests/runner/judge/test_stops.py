@@ -48,6 +48,8 @@ def result(journal, expectation):
 
 ONLY_0 = {"stopping": {"clean_codes": [0]}}
 UNIT = {"strict": True, "success_codes": [2, 75, 138, 139]}
+ONLY_VERSION = {"strict": True, "learns_codes": True}
+WITH_VERSIONS = {**ONLY_VERSION, "previous_version": "old"}
 ENDINGS = [
     *(({"code": code, "text": "", "stopping": UNIT}, "clean") for code in (0, -15, 2, 75, -10)),
     *(({"code": code, "stopping": UNIT}, "crashed") for code in (1, -11)),
@@ -77,6 +79,12 @@ ENDINGS = [
     ({"code": 101, "stopping": {"clean_codes": [101]}}, "clean"),
     ({"code": -9, "forced": True, **ONLY_0}, "forced"),
     ({"code": -9, "forced": True, "interrupted": True}, "interrupted"),
+    *(({"code": code, "stopping": ONLY_VERSION}, "clean") for code in (0, -15, None)),
+    *(({"code": code, "text": "", "stopping": ONLY_VERSION}, "unknown") for code in (1, 130, -2)),
+    *(({"code": code, "text": "", "stopping": WITH_VERSIONS}, "clean") for code in (1, 2, 130)),
+    *(({"code": -11, "stopping": terms}, "crashed") for terms in (ONLY_VERSION, WITH_VERSIONS)),
+    ({"code": 1, "text": PANIC, "stopping": WITH_VERSIONS}, "crashed"),
+    ({"code": 1, "stopping": {**WITH_VERSIONS, "clean_codes": [0]}}, "crashed"),
 ]
 VERDICTS = {"clean": "held", "interrupted": "held", "crashed": "violated"}
 
@@ -89,6 +97,24 @@ def test_the_end_of_a_stop_decides_its_outcome_and_the_verdict(ending, outcome):
     assert ("forced_stop" in verdict.gaps) == (outcome == "forced")
     assert Verdict.from_json(verdict.to_json()).stops[0].outcome == outcome
     assert f"1 {outcome}" in summary(verdict.to_json(), directory="run", verbose=True)
+
+
+@pytest.mark.parametrize(
+    ("previous", "candidate", "outcome"),
+    [
+        (130, 130, "clean"),
+        (130, 0, "clean"),
+        (130, 1, "crashed"),
+        (0, 130, "crashed"),
+        (None, 130, "unknown"),
+    ],
+)
+def test_the_previous_version_shows_which_exit_code_is_normal(previous, candidate, outcome):
+    journal = restarted(code=previous, text="", stopping=WITH_VERSIONS)
+    journal.add("started", 14.0, node="n1", pid=9, why="upgrade", version="new")
+    journal.add("stopping", 15.0, node="n1", signal="term", timeout_s=10.0, **WITH_VERSIONS)
+    journal.add("stopped", 15.5, node="n1", took_s=0.5, code=candidate, forced=False, text="")
+    assert [stop.outcome for stop in judged(journal).stops] == ["clean", outcome]
 
 
 @pytest.mark.parametrize("at", [10.9, 12.0])
