@@ -37,7 +37,7 @@ class NodeProgram:
     child: bool = False
     """Whether another process of the node started it."""
     native: bool = False
-    """Whether it is the command's own executable, and neither a shell nor a script."""
+    """Whether it is an image, or the command's own executable and neither a shell nor a script."""
 
 
 def of_command(
@@ -98,7 +98,7 @@ def behind_wrappers(named: Sequence[NodeProgram], running: Iterable[NodeProgram]
 def of_image(group: str, name: str, digest: str) -> NodeProgram:
     """Describe a container image by the digest (``[NAME@]sha256:…``) that its engine reports."""
     _, separator, sha256 = digest.rpartition("sha256:")
-    return NodeProgram(group, name, sha256=sha256 if separator else None)
+    return NodeProgram(group, name, sha256=sha256 if separator else None, native=True)
 
 
 def emit_programs(programs: Iterable[NodeProgram], on_event: OnEvent) -> None:

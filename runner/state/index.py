@@ -123,6 +123,8 @@ class JournalIndex(Timeline):
     """The (node, version) pairs in which the node runs its initial program with another configuration."""
     executables: dict[tuple[str, str], set[str]] = field(default_factory=dict)
     """(Group, version) → the hashes of the native programs that its commands start; "" is the initial one."""
+    running_code: dict[tuple[str, str], set[str]] = field(default_factory=dict)
+    """The same for the code that its nodes were seen to run."""
     _version_due: dict[str, float] = field(default_factory=dict)
     sampled_processes: dict[str, ProcessSamples] = field(default_factory=dict)
     """The monitor process's samples of each node's processes, in time order."""
@@ -258,6 +260,9 @@ class JournalIndex(Timeline):
                 self.executables.setdefault((row["group"], row.get("version") or ""), set()).add(
                     row["sha256"]
                 )
+
+    def _inspected(self, event: run.InspectedEvent) -> None:
+        self.running_code[event["group"], event["version"]] = set(event["sha256"])
 
     def _steady(self, event: run.SteadyEvent) -> None:
         super()._steady(event)

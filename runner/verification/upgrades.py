@@ -236,7 +236,7 @@ def _self_reported_versions(
 
     A node may report "1.4.2" for the version that the scenario calls "new", so a different text alone proves
     nothing. It disproves the upgrade only if it is the name of another version in this run, or if the node
-    reported the same text before its restart and its executable is not known to differ. Nodes that report no
+    reported the same text before its restart and its code is not known to differ. Nodes that report no
     version are skipped.
 
     ``versions`` has each node's requested version, and ``upgraded`` the time from which it ran that version.
@@ -277,10 +277,14 @@ def _self_reported_versions(
 
 
 def _has_own_executable(index: JournalIndex, node: str, version: str) -> bool:
-    """Return whether a node's version starts another executable than its initial version does."""
+    """Return whether a node's version starts or runs other code than its initial version does.
+
+    A file that only one version was seen to run is no difference: the other may have loaded it later.
+    """
     group = next(one.group for one in index.nodes if one.name == node)
     initial, own = (index.executables.get((group, name)) for name in ("", version))
-    return bool(initial and own and initial.isdisjoint(own))
+    before, after = (index.running_code.get((group, name), set()) for name in ("", version))
+    return bool(initial and own and initial.isdisjoint(own)) or bool(before - after and after - before)
 
 
 def _verify_rollback(

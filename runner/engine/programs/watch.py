@@ -17,6 +17,8 @@ from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver
 from runner.networks.local import LocalDriver
 from runner.plan.model import Plan
+from runner.records.events.run import InspectedEvent
+from runner.records.events.writing import Write, emit
 from runner.records.running_programs import Running
 
 MAX_NODES = 16
@@ -33,6 +35,7 @@ class ProgramContext(Protocol):
 
     driver: Driver
     readiness: Readiness
+    write: Write
 
 
 class ProgramWatch:
@@ -55,6 +58,7 @@ class ProgramWatch:
         self._pool = ThreadPoolExecutor(1, thread_name_prefix="programs")
         self._pending: tuple[Future[list[str]], dict[str, float]] | None = None
         self._retry_at = 0.0
+        self._journaled: dict[tuple[str, str], set[str]] = {}
         self._baseline: Future[list[str]] | None = None
 
     def follow(self, event: Mapping[str, Any]) -> None:
@@ -86,6 +90,7 @@ class ProgramWatch:
             for node in future.result():
                 if self._due.get(node) == started[node]:
                     del self._due[node]
+            self._journal_code()
             waited_s = now - max(self._due.values(), default=now)
             self._retry_at = now + min(RETRY_S + waited_s / 10, MAX_RETRY_S)
         if self._pending or now < self._retry_at:
@@ -122,6 +127,25 @@ class ProgramWatch:
         while not wait([future], MAX_RETRY_S / 4).done:
             meanwhile()
         future.result()
+        self._journal_code()
+
+    def _journal_code(self) -> None:
+        """Record what each version runs, so that a new build may keep its version string."""
+        programs = self._inventory.programs.copy()
+        for group in self._candidates:
+            for version in (group.version or "", *group.versions):
+                own = (one for one in programs if (one.group, one.version) == (group.name, version))
+                hashes = {one.sha256 for one in own if one.role in ("main", "module", "library")}
+                name = version if version in group.versions else ""
+                if hashes - self._journaled.get((group.name, name), set()):
+                    self._journaled[group.name, name] = hashes
+                    emit(
+                        self._live.write,
+                        InspectedEvent,
+                        group=group.name,
+                        version=name,
+                        sha256=sorted(hashes),
+                    )
 
     def is_candidate_same(self, plan: Plan) -> bool | None:
         """Return whether the last version of every group is its initial one again; None while unknown."""

@@ -70,6 +70,16 @@ class ProgramsEvent(FromHost):
     programs: Sequence[Program]
 
 
+class InspectedEvent(Stamped):
+    """The hashes of the code that a version's main processes were seen to run, behind any start script."""
+
+    event: NotRequired[Literal["inspected"]]
+    group: str
+    version: str
+    """Empty for the version that the group begins with."""
+    sha256: Sequence[str]
+
+
 class ProgressEvent(Stamped):
     """A message for the user, which is not judged."""
 

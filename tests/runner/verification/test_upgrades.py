@@ -154,6 +154,14 @@ def test_another_executable_may_report_the_same_version(row, is_effective):
     assert fault(journal)[0].effective is is_effective
 
 
+@pytest.mark.parametrize(("code", "is_effective"), [("pb", True), ("pa", False), ("pab", False)])
+def test_other_code_behind_a_start_script_may_report_the_same_version(code, is_effective):
+    journal = started(started(upgraded(world=world_with_versions((0.0, "7.1"))), 10.3, "v2"), 20.4, "v1")
+    journal.add("inspected", 0.1, group="miners", version="", sha256=["p", "a"])
+    journal.add("inspected", 11.0, group="miners", version="v2", sha256=[*code])
+    assert fault(journal)[0].effective is is_effective
+
+
 def test_node_already_on_the_target_version_needs_no_restart():
     journal = started(upgraded(commanded=V2), 5.0, "v2")
     found, _ = fault(started(journal, 20.2, "v1"))
