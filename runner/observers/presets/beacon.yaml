@@ -6,7 +6,7 @@ about: >-
 source: https://ethereum.github.io/beacon-APIs/
 tried: live
 ran_against: Prysm 7.1.6 and Lodestar 1.23.0
-protocol: {quorum: 2/3, recovery: 12 epochs, blocks: always, volatile_finality: true}
+protocol: {quorum: at least 2/3, recovery: 12 epochs, blocks: always, volatile_finality: true}
 observe:
   - http: /eth/v1/beacon/headers/head
     ports: {http: 5052}
