@@ -171,6 +171,10 @@ class Predicate(Values):
         """Return the fact whose interval must be learned first, if any. ``throughout`` means ``always``."""
         return ""
 
+    def baseline_s(self) -> float:
+        """Return how long ``fact_to_pace`` must have risen before the first fault."""
+        return 0.0
+
     def required_rise(self) -> RequiredRise | None:
         """Return the increase that the predicate requires, if any."""
         return None

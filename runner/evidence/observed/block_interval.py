@@ -9,6 +9,9 @@ If the steady state showed too few rises, the rest of the run is used. The *stal
 
 If only the whole run shows irregular gaps, which takes about thirty blocks, a pause of three to twelve
 intervals is a coverage gap instead of a violation.
+
+Before the steady state, blocks that came much faster than the latest ones are a *burst*, such as a first
+sync. They are forgotten. A later slowdown may be a defect, so it changes nothing.
 """
 
 from __future__ import annotations
@@ -17,6 +20,7 @@ from collections import deque
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, pairwise
+from math import inf
 from statistics import fmean, median_high, median_low, pstdev
 from typing import NamedTuple
 
@@ -39,6 +43,10 @@ OUTLIER = 4.0
 MIN_GAPS_BESIDE_OUTLIER = 5
 MIN_GAPS_FOR_SPREAD = 8
 KEPT_FOR_SPREAD = 512
+BURST_SPEED = 3.0
+"""A burst is this many times as fast as each of ``MIN_GAPS`` later rises in a row."""
+MIN_BURST = 20
+"""Fewer blocks may come quickly by chance."""
 
 Gap = tuple[float, float]
 """The time between two rises, and the size of the second."""
@@ -61,6 +69,7 @@ class IntervalEstimator:
     learned: Interval | None = None
     disturbed: bool = False
     """Whether faults have begun, so that long gaps may be their effect."""
+    burst_ended_at: float = -inf
     _run: deque[tuple[float, float]] = field(default_factory=lambda: deque(maxlen=KEPT_FOR_SPREAD))
     """The rises of a longer period, including those under faults."""
     _gaps_before_faults: list[Gap] | None = None
@@ -86,6 +95,27 @@ class IntervalEstimator:
             self._run.append((t, gain))
             while len(self.rises) > KEPT and t - self.rises[1][0] >= 2 * MIN_SPAN_S:
                 self.rises.popleft()
+            is_steady = self.disturbed or self._gaps_before_faults is not None
+            if not is_steady and self._follow_burst(MIN_GAPS):
+                self.rises = deque(list(self._run)[-MIN_GAPS - 1 :])
+                self._run = deque(self.rises, maxlen=KEPT_FOR_SPREAD)
+                self.burst_ended_at, _ = self.rises[0]
+
+    def _follow_burst(self, count: int) -> bool:
+        """Return whether each of the last ``count`` rises was far slower than the ones before them."""
+        gaps = [(t - previous_t, gain) for (previous_t, _), (t, gain) in pairwise(self._run)]
+        earlier = gaps[:-count]
+        return sum(gain for _, gain in earlier) >= MIN_BURST and all(
+            BURST_SPEED * gain < speed_of(earlier) * length for length, gain in gaps[-count:]
+        )
+
+    def is_settled(self, now: float, for_s: float) -> bool:
+        """Return whether the fact has risen for ``for_s`` since any burst, and none seems to be ending."""
+        return (
+            self.is_established(now)
+            and now - self._run[0][0] >= for_s
+            and not any(map(self._follow_burst, range(1, MIN_GAPS)))
+        )
 
     def is_established(self, now: float) -> bool:
         """Return whether a block interval estimate exists and the time since the last block fits it."""
@@ -155,7 +185,7 @@ class IntervalEstimator:
         (first_t, _), (last_t, _) = self.rises[0], self.rises[-1]
         if last_t - first_t < MIN_SPAN_S:
             return None
-        gaps = _without_catch_ups(_gaps(self.rises))
+        gaps = _without_catch_ups(without_jumps(_gaps(self.rises)))
         lengths = sorted(length for length, _ in gaps)
         faults_have_begun = self.disturbed
         longest_is_outlier = len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]
@@ -176,6 +206,19 @@ def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
     The first gap is left out, because it is often part of the start-up.
     """
     return [(t - previous_t, gain) for (previous_t, _), (t, gain) in pairwise(rises)][1:]
+
+
+def speed_of(gaps: Sequence[Gap]) -> float:
+    """Return the gain per second; 0 if no time has passed."""
+    total_s = sum(length for length, _ in gaps)
+    return sum(gain for _, gain in gaps) / total_s if total_s > 0 else 0.0
+
+
+def without_jumps(gaps: Sequence[Gap]) -> list[Gap]:
+    """Drop the rises that were both far larger and far faster than most. There must be at least one gap."""
+    gain_limit = OUTLIER * median_high(gain for _, gain in gaps)
+    speed_limit = OUTLIER * median_high(speed_of([gap]) for gap in gaps)
+    return [gap for gap in gaps if gap[1] <= gain_limit or speed_of([gap]) <= speed_limit]
 
 
 def _without_catch_ups(gaps: list[Gap]) -> list[Gap]:

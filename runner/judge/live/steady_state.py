@@ -18,7 +18,9 @@ from runner.judge.judge import view_of
 from runner.judge.live.live_recovery import NOTHING_SEEN, SLACK_S
 from runner.judge.live.run_so_far import RunSoFar
 from runner.judge.signals.expressions import (
+    expressions,
     facts_needing_interval,
+    predicates,
 )
 from runner.judge.standard.derivation import Derivation, last_rise
 from runner.judge.standard.obstacles import check_name, waive_line
@@ -206,10 +208,15 @@ class SteadyState:
         # Each layer has its own intervals. A network without layers has a single history.
         histories = memory.by_layer.values() or (memory,)
         unlearned = []
+        checks = list(predicates(*expressions(self._run.scenario)))
         for fact in facts_needing_interval(self._run.scenario):
+            for_s = max(
+                (one.baseline_s() for one in checks if one.fact_to_pace(throughout=False) == fact),
+                default=0.0,
+            )
             for history in histories:
                 estimators = history.interval_estimators
-                if fact in estimators and not estimators[fact].is_established(now):
+                if fact in estimators and not estimators[fact].is_settled(now, for_s):
                     unlearned.append(fact)
         if not unlearned:
             return None

@@ -25,6 +25,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Mapping
+from itertools import pairwise
 from math import inf
 from statistics import median
 from typing import TYPE_CHECKING, Annotated, ClassVar, NamedTuple, Self
@@ -38,7 +39,7 @@ from runner.evidence.decision.time_alignment import current_from, max_age_s, pre
 from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.evidence.findings.share import PercentField, names, parse_share
 from runner.evidence.findings.spans import Spans
-from runner.evidence.observed.block_interval import INTERVALS, KEPT, SPREADS
+from runner.evidence.observed.block_interval import INTERVALS, KEPT, SPREADS, speed_of, without_jumps
 from runner.evidence.observed.fact_history import FactHistory
 from runner.evidence.observed.time_series import COUNTER_SUFFIX
 from runner.evidence.observed.visibility import resolution_s
@@ -212,8 +213,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     awaits_witness = True
     requires_activity = True
     rate: PercentField | None = None
-    """Minimum growth rate, as a percentage of the median node's rate before the first fault. Zero blocks
-    never meet a rate. Cannot be combined with ``gain``.
+    """Minimum growth rate, as a percentage of the median node's rate before the first fault, not counting
+    a catch-up. Zero blocks never meet a rate. Cannot be combined with ``gain``.
     """
     gain: Annotated[int, Field(ge=1)] | None = None
     """Minimum increase since the window opened or, in ``during``, since the fault took effect. A node that
@@ -254,6 +255,10 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
     def fact_to_pace(self, *, throughout: bool) -> str:
         """Return the fact whose block interval must be learned before the faults, if any."""
         return "" if self.interval or self.gain else self.fact
+
+    def baseline_s(self) -> float:
+        """Return the time over which a ``rate`` needs the usual speed."""
+        return BASELINE_S if self.rate else 0.0
 
     def lookback_s(self, memory: FactHistory, units: Mapping[str, float]) -> float:
         """Return how far back the result looks: one block interval or, with ``rate``, several stall times."""
@@ -552,20 +557,23 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         # The first fault may directly follow the steady state (``view.zero``), so begin well before that.
         steady_at = min(until, view.zero or until)
         since = steady_at - max(BASELINE_S, 2 * timing.stall_s)
-        speeds = [
-            speed
-            for series in memory.series(self.fact).values()
-            if (speed := _speed(series, since, until)) > 0
-        ]
-        if not speeds:
+        if estimator := memory.interval_estimators.get(self.fact):
+            since = max(since, estimator.burst_ended_at)
+        points = [_points(series, since, until) for series in memory.series(self.fact).values()]
+        speeds = [speed for own in points if (speed := _speed(own)) > 0]
+        usual = median(speeds) if speeds else 0.0
+        if self.fact in _CHAIN_FACTS:  # nodes that catch up rise faster than the chain
+            known = (series.before(since) for series in memory.series(self.fact).values())
+            usual = min(usual, _speed(_new_highs(points, max(filter(None, known), default=-inf))))
+        if not usual:
             learned = memory.interval(self.fact)
             learned_unit_s = learned.unit_s if learned else 0
             seconds_per_unit = self.interval.seconds(view.units) if self.interval else learned_unit_s
             return 1 / seconds_per_unit if seconds_per_unit else 0.0
         # Once the first fault has begun, the result is final and can be cached.
         if until < view.now.t:
-            memory.rates[self.fact] = median(speeds)
-        return median(speeds)
+            memory.rates[self.fact] = usual
+        return usual
 
 
 def _remedy(timing: Timing) -> str:
@@ -610,19 +618,30 @@ def _stall_limit_s(view: View, node_rise: Rise, demand: _Demand) -> float:
     return limit_s if has_risen else limit_s - view.sample_s / 2
 
 
-def _speed(series: Series[float], since: float, until: float) -> float:
-    """Measure the fact's increase per second between two times; 0 with fewer than three values."""
+def _points(series: Series[float], since: float, until: float) -> list[tuple[float, float]]:
+    """Return the time and the value of each change between two times."""
     # The first two values of the series belong to the node's start-up.
     span = slice(max(2, bisect_right(series.times, since)), bisect_right(series.times, until))
-    points = [
+    return [
         (t, value)
         for t, value in zip(series.times[span], series.values[span], strict=True)
         if value is not None
     ]
-    if len(points) <= 2:
-        return 0.0
-    (first_t, first_value), (last_t, last_value) = points[0], points[-1]
-    return (last_value - first_value) / (last_t - first_t)
+
+
+def _new_highs(points: Iterable[list[tuple[float, float]]], top: float) -> list[tuple[float, float]]:
+    """Merge the nodes' points into those at which the highest value rose, beginning above ``top``."""
+    highs: dict[float, float] = {}
+    for t, value in sorted(set().union(*points)):
+        if value > top:
+            highs[t] = top = value
+    return list(highs.items())
+
+
+def _speed(points: list[tuple[float, float]]) -> float:
+    """Measure the increase per second, apart from rare jumps; 0 with fewer than three points."""
+    gaps = [(t - earlier_t, value - earlier) for (earlier_t, earlier), (t, value) in pairwise(points)]
+    return speed_of(without_jumps(gaps)) if len(gaps) > 1 else 0.0
 
 
 class Stalled(IntervalPredicate, name="stalled", short="fact"):
