@@ -1,9 +1,9 @@
-"""``seatrial init``: writes a first scenario or copies an example."""
+"""``seatrial init``: writes the first files of a project, or copies an example."""
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
@@ -11,11 +11,9 @@ from runner.advised_commands import command
 from runner.cli.shared import console
 from runner.reports.formatting import clean
 
-if TYPE_CHECKING:
-    pass
-
 EPILOG = (
     "\b\nExamples:\n"
+    "  seatrial init       network.yaml and client.py for your own program, and scenario.yaml\n"
     "  seatrial init my.yaml && seatrial run my.yaml\n"
     "  seatrial init --from etcd && seatrial run scenarios/etcd/halves.yaml"
 )
@@ -31,7 +29,7 @@ def init(
         Path | None,
         typer.Argument(
             metavar="[PATH]",
-            help="File to write, or '-' for standard output (default: scenario.yaml). "
+            help="Write only a scenario, to this file, or '-' for standard output. "
             "With --from, the folder in which to create the example's folder (default: scenarios).",
             show_default=False,
         ),
@@ -41,11 +39,41 @@ def init(
         typer.Option("--from", metavar="NAME", help="Copy an example, such as devnet, etcd or cometbft."),
     ] = None,
 ) -> None:
-    """Write a first scenario, or copy an example. Existing files are never overwritten."""
-    if example is None:
-        _write_starter_scenario(file or Path("scenario.yaml"))
-    else:
+    """Write a network file, a client and a first scenario, or copy an example. Nothing is overwritten."""
+    if example is not None:
         _copy_example(example, file)
+    elif file is not None:
+        _write_starter_scenario(file)
+    else:
+        _write_project()
+
+
+def _write_project() -> None:
+    """Write those of a project's files that the working directory lacks; exit if it has them all."""
+    from runner.scenario.files import starter_template
+
+    next_steps = {
+        "scenario.yaml": f"to try the built-in network: {command('run', 'scenario.yaml')}",
+        "network.yaml": f"describe your nodes in it, then: {command('check', 'network.yaml')}",
+        "client.py": "fill in how to sign, send and look up a transaction",
+    }
+    is_new = {name: _create(Path(name), text) for name, text in starter_template.project().items()}
+    if not any(is_new.values()):
+        console.fail(f"{', '.join(is_new)} already exist and were not overwritten; use an empty folder")
+    for name, next_step in next_steps.items():
+        console.out(f"{name} written; {next_step}" if is_new[name] else f"{name} already exists and was kept")
+
+
+def _create(file: Path, text: str) -> bool:
+    """Write a new file, or return False if it exists; exit if it cannot be written."""
+    try:
+        with file.open("x", encoding="utf-8") as stream:
+            stream.write(text)
+    except FileExistsError:
+        return False
+    except OSError as error:
+        console.fail(f"{file}: {error.strerror}")
+    return True
 
 
 def _copy_example(name: str, destination: Path | None) -> None:
@@ -77,14 +105,9 @@ def _write_starter_scenario(file: Path) -> None:
     if str(file) == "-":
         console.out(text, end="")
         return
-    try:
-        with file.open("x", encoding="utf-8") as stream:
-            stream.write(text)
-    except FileExistsError:
+    if not _create(file, text):
         console.fail(
             f"{file} already exists and was not overwritten; choose another file, or '-' for standard output"
         )
-    except OSError as error:
-        console.fail(f"{file}: {error.strerror}")
     console.out(f"{file} written; to see what it would do: {command('plan', file)}")
     console.out(f"to run it: {command('run', file)}")

@@ -17,9 +17,11 @@ from faults.fields import NAME
 from runner.scenario.document.lookups import Lookups
 from runner.scenario.document.top_level import is_format_1
 from runner.scenario.document.yaml_parser import MAX_BYTES, MAX_DIGITS, Document, read
-from runner.scenario.problems import Loc, Position, Problem, is_typo, spelling_hint
+from runner.scenario.problems import Loc, Position, Problem, is_typo, spelling_hint, value_at
 
 NETWORK_FILES = (".yaml", ".yml", ".json")
+PLACEHOLDER = "FILL_IN"
+"""Stands for the values that the network file of ``seatrial init`` still lacks."""
 
 
 @dataclass
@@ -156,6 +158,7 @@ def _include_network_file(
     network = read(raw, name) if raw is not None else Document()
     if raw is not None and not network.problems and not isinstance(network.data, dict):
         network.problems.append(Problem(name, 1, 1, "a network must be a mapping: driver, nodes, …"))
+    _report_placeholders(network)
     assembly.document.problems.extend(network.problems)
     _graft(assembly.document, ("network",), network)
     assembly.document.keys.setdefault(("network",), position)
@@ -165,6 +168,15 @@ def _include_network_file(
         # The problems are recorded already, so no part of an invalid network is kept.
         assembly.document.data.pop("network", None)
         assembly.document.data["network"] = None
+
+
+def _report_placeholders(network: Document) -> None:
+    """Add one problem for all values that have yet to be filled in."""
+    if unfilled := [loc for loc in network.values if value_at(network.data, loc) == PLACEHOLDER]:
+        keys = (f"{'.'.join(map(str, loc))} (line {network.values[loc].line})" for loc in unfilled)
+        first = network.values[unfilled[0]]
+        text = f"replace {PLACEHOLDER} with the values of your network: {', '.join(keys)}"
+        network.problems.append(Problem(first.file, first.line, first.column, text))
 
 
 def _graft(document: Document, loc: Loc, inner: Document) -> None:

@@ -212,7 +212,7 @@ class Substitution:
         value = self.values[parameter]
         if is_payload(loc) or _is_request_setting(loc):
             return value
-        may_be_version = loc[:2] == ("network", "accept") or loc[-2:] == ("upgrade", "to") or _is_version(loc)
+        may_be_version = loc[:2] == ("network", "accept") or loc[-2:] == ("upgrade", "to") or is_version(loc)
         if may_be_version and isinstance(value, int | float):  # such as 1.10
             return self._source_text(parameter)
         return self._source_text(parameter).replace("$", "$$") if in_command else value
@@ -352,7 +352,7 @@ class Substitution:
         self.report.add(loc, unknown, settle=True, depends_on=declarations)
 
 
-def _is_version(loc: Loc) -> bool:
+def is_version(loc: Loc) -> bool:
     """Return whether a path is that of a group's ``version``."""
     return tuple(part for part in loc if isinstance(part, str)) == ("network", "nodes", "version")
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from runner.scenario.document.parameters import format_scalar
+from runner.scenario.document.parameters import format_scalar, is_version
 from runner.scenario.document.parse_context import Context
 from runner.scenario.problems import Loc
 
@@ -28,7 +28,8 @@ def _source_text(value: Any, loc: Loc, context: Context) -> Any:
         return [_source_text(item, (*loc, index), context) for index, item in enumerate(value)]
     if isinstance(value, dict):
         return {key: _source_text(item, (*loc, key), context) for key, item in value.items()}
-    context.free_text(loc)  # reports unquoted text that YAML cut off at " #", as a comment
+    if not is_version(loc):  # a name has no spaces, so a comment may follow it
+        context.free_text(loc)  # reports unquoted text that YAML cut off at " #", as a comment
     if isinstance(value, bool | int | float):
         return context.scalar_texts.get(loc, format_scalar(value))
     return value

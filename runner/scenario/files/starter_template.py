@@ -1,6 +1,8 @@
-"""The commented starter scenario that ``seatrial init`` writes."""
+"""The commented files that ``seatrial init`` writes: a scenario, and skeletons of a network and a client."""
 
 from __future__ import annotations
+
+from pathlib import Path
 
 _TEXT = """\
 # A scenario: a network and a timeline of faults. The standard checks decide whether the network stayed
@@ -25,3 +27,10 @@ timeline:
 def text() -> str:
     """Return the starter scenario, which is valid without changes."""
     return _TEXT
+
+
+def project() -> dict[str, str]:
+    """Return the text of each file of a new project, by name."""
+    folder = Path(__file__).with_name("starter")
+    skeletons = {name: (folder / name).read_text(encoding="utf-8") for name in ("network.yaml", "client.py")}
+    return {"scenario.yaml": _TEXT, **skeletons}

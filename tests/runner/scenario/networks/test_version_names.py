@@ -33,6 +33,11 @@ def test_an_override_names_the_target():
     assert load(made.resolved).scenario.timeline[0].fault.to == "1.10"
 
 
+def test_a_comment_may_follow_a_name():
+    network = "\n  driver: local\n  nodes:\n    run: [old]\n    version: 1.10  # released in May"
+    assert scenario(network, "").network.groups[0].version == "1.10"
+
+
 def test_a_parameter_names_the_initial_version():
     made = scenario(LOCAL, "", old="$old", more="parameters: {old: 1}", params={"old": "1.20"})
     assert made.network.groups[0].version == "1.20"
