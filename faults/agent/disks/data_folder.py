@@ -13,12 +13,23 @@ _FICLONE = 0x40049409
 
 
 def write_files(data: str | None, files: Mapping[str, str]) -> None:
-    """Write files (relative path → text) into a node's data directory. Raises OSError."""
+    """Write files (relative path → text) into a node's data directory. Raises OSError.
+
+    New files and folders get the owner of the folder that they are in, since the node may run as that user.
+    """
     for name, text in files.items():
-        path = os.path.join(data or "", name)
+        path = existing = os.path.join(data or ".", name)
+        created = []
+        while not os.path.lexists(existing):
+            created.append(existing)
+            existing = os.path.dirname(existing)
         os.makedirs(os.path.dirname(path), exist_ok=True)
         with open(path, "w", encoding="utf-8") as file:
             file.write(text)
+        owner = os.stat(existing)
+        for new_path in created:
+            with contextlib.suppress(OSError):  # only root may, and only to a user of its namespace
+                os.chown(new_path, owner.st_uid, owner.st_gid, follow_symlinks=False)
 
 
 def wipe(data: str | None) -> None:
