@@ -39,7 +39,7 @@ def init(
         typer.Option("--from", metavar="NAME", help="Copy an example, such as devnet, etcd or cometbft."),
     ] = None,
 ) -> None:
-    """Write a network file, a client and a first scenario, or copy an example. Nothing is overwritten."""
+    """Write starter files, or copy an example. Existing files are never overwritten."""
     if example is not None:
         _copy_example(example, file)
     elif file is not None:

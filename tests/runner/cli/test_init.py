@@ -58,5 +58,5 @@ def test_a_filled_network_is_ready_for_the_standard_gate(call, folder, with_exam
         (folder / name).touch(0o755)
     done = call("check", "network.yaml")
     assert done.exit_code == 0, done.stderr
-    loaded = load("seatrial: 2", network=str(folder / "network.yaml"), allow_exec=True)
+    loaded = load({"seatrial": 2}, network=str(folder / "network.yaml"), allow_exec=True)
     assert [*loaded.scenario.network.groups[0].versions] == ["new"]
