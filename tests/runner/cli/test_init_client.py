@@ -50,6 +50,7 @@ def test_only_a_committed_write_is_acknowledged(tmp_path, send, look_up, expecte
         ("return 'word'", "found word"),
         ("return ['word']", "found word"),
         ("return ['word', 'word']", "twice"),
+        ("return 0", "found 0"),
         ("return None", "missing"),
         ("return []", "missing"),
         ("return {'error': 'busy'}", "unknown"),
