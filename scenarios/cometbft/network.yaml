@@ -21,4 +21,9 @@ operations:
   remove-validator: {command: [python3, ./power.py, $data, 0], timeout: 60s, stake: 0, undo: add-validator}
   raise-power: {command: [python3, ./power.py, $data, 30], timeout: 60s, stake: 30, undo: add-validator}
   add-validator: {command: [python3, ./power.py, $data, 10], timeout: 60s, stake: 10}
+# Remove this for an application with nonces or sequence numbers.
+waive:
+  - check: nothing_twice
+    steps: [restart, upgrade, kill, interrupt_start, power_loss]
+    reason: kvstore has no replay protection, and a restart empties the mempool's cache
 skip_if_unsupported: [power-loss]  # the standard gate needs root for it
