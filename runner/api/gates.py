@@ -212,10 +212,11 @@ def _announce_refusal(
     session: Session, gate: model.Gate, folder: Path, decision: Decision, results: Sequence[model.Result]
 ) -> None:
     digest = gate_digest(to_json(gate, decision, results, is_over=False), folder)
-    failures = [replace(item, report="") for item in digest.items if item.mark is Mark.FAILED]
+    mark = Mark.FAILED if decision.answer == "do not launch" else Mark.UNKNOWN
+    failures = [replace(item, report="") for item in digest.items if item.mark is mark]
     for line in digest_lines(replace(digest, items=failures)):
         session.note(line)
-    session.note("repeating the failed scenarios on the previous version; Ctrl-C skips this")
+    session.note("repeating the failed scenarios to compare the versions; Ctrl-C skips this")
 
 
 def _run(

@@ -208,11 +208,16 @@ class GateTrial:
     versions: tuple[str, ...] = field(default=(), compare=False, kw_only=True)
     """The versions that its faults meet; see ``Candidate.versions_in``."""
     is_extra: bool = field(default=False, compare=False, kw_only=True)
-    """Whether only ``--budget`` made the gate run it."""
+    """Whether the gate does not need it: ``--budget`` added it, or it repeats a failure on the candidate."""
+    is_repeat: bool = field(default=False, compare=False, kw_only=True)
+    """Whether it repeats a failed trial with the same seed, on either version."""
+    recovery_s: int | None = field(default=None, compare=False, kw_only=True)
+    """The deadline that replaces the network's, in a repeat on the previous version."""
 
     def __str__(self) -> str:
         if self.role == "previous":
-            return f"{self.series} on the previous version"
+            deadline = f", with a deadline of {self.recovery_s} s" if self.recovery_s else ""
+            return f"{self.series} on the previous version{deadline}"
         return f"{self.series} {'undisturbed ' if self.undisturbed else ''}{self.number}"
 
 

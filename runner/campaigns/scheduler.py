@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from functools import partial
@@ -10,7 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns import resume
-from runner.campaigns.gate.candidate.regressions import first_failures
+from runner.campaigns.gate.candidate import repeats
+from runner.campaigns.gate.candidate.regressions import Repeats, failures_of
 from runner.campaigns.gate.candidate.rules import is_futile
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder
@@ -110,7 +112,7 @@ class CampaignScheduler:
         trial. ``trials`` creates the manager of the trial processes, and ``note`` receives progress lines.
 
         ``prepare`` is called once the folder is locked. With ``first_seed``, trial 1 gets that seed, trial 2
-        the next one, and so on. ``on_refusal`` is called before the repeats on the previous version.
+        the next one, and so on. ``on_refusal`` is called before the repeats of failed trials.
 
         ``goes_on`` is polled while only the long trial is left, which keeps watching until it returns False.
         """
@@ -169,8 +171,8 @@ class CampaignScheduler:
                 while self._step(pool.processes):
                     self._wait()
                     self.ended_by = pool.failure or self.ended_by
-            if self._decision.is_refused_by_trials and not (self.ended_by or pool.processes.is_signalled):
-                self._repeat_on_previous(lock)
+            if not (self.ended_by or pool.processes.is_signalled):
+                self._repeat_failures(lock)
         return self._decision
 
     def _wait(self) -> list[ProcessExit[GateTrial]]:
@@ -185,36 +187,62 @@ class CampaignScheduler:
         processes = self._pool.processes
         return processes.remote_position(trial) if isinstance(processes, TrialProcesses) else None
 
-    def _repeat_on_previous(self, lock: int) -> None:
-        """Repeat each series' first failed trial with its seed, but without the upgrade."""
-        pool, repeated = self._pool, {result.trial.series for result in self._decision.on_previous}
-        failures = first_failures(self._gate, [*self.results, *self._decision.interrupted])
-        due = {
-            self._gate.trial(series, one.trial.number, one.trial.undisturbed, role="previous"): one
-            for name, one in failures.items()
-            if (series := self._series.get(name)) and "previous" in series.timelines and name not in repeated
+    def _failures(self) -> list[Repeats]:
+        """Return the failures that a repeat can explain. A tolerated one needs no explanation."""
+        decision = self._decision
+        is_blocked = decision.is_refused_by_trials or any(gap.cause == "total_stop" for gap in decision.gaps)
+        return [
+            one
+            for one in failures_of(self._gate, [*self.results, *decision.interrupted], decision.on_previous)
+            if (series := self._series.get(one.failure.trial.series)) and "previous" in series.timelines
+            if decision.is_refused_by_trials or (is_blocked and one.shared) or one.failure.has_previous_failed
+        ]
+
+    def _repeat_failures(self, lock: int) -> None:
+        """Repeat each series' first failed trial on both versions, unless an earlier session has begun to."""
+        pool, ends_s = self._pool, self._clock.now() + repeats.MAX_S
+        repeated = {
+            one.failure.trial.series for one in self._failures() if one.previous or one.with_more_time
         }
-        if not due:
+        started = defaultdict[str, list[GateTrial]](list)
+
+        def due() -> list[tuple[GateTrial, Result]]:
+            left_s = ends_s - self._clock.now()
+            return [
+                (replace(trial, number=self._next_number(name)), one.failure)
+                for one in self._failures()
+                if (name := one.failure.trial.series) not in repeated
+                and (trial := repeats.next_repeat(self._gate, one, started[name], left_s))
+            ]
+
+        if not due():
             return
         pool.processes = self._open_processes()
         with pool.processes:  # which handles the Ctrl-C that the announcement invites
             self._on_refusal(self._decision, self.results)
             pool.processes.inherited = (lock,)
-            while pool.is_busy or (due and not (pool.failure or pool.processes.stopped)):
+            while pool.is_busy or (due() and not (pool.failure or pool.processes.stopped)):
                 if self._clock.now() > (self._gate.time_s or inf) and not pool.processes.stopped:
                     pool.processes.stop(TIME_LIMIT_REACHED)
-                for trial, failure in list(due.items()):
+                for trial, failure in due():
                     if self._long_trial.offer(trial, partial(self._repeat_request, trial, failure)):
-                        del due[trial]
+                        started[trial.series].append(trial)
                 self._wait()
+
+    def _next_number(self, series: str) -> int:
+        trials = [
+            *(entry.attempt.trial for entry in self._pool.history.entries.values()),
+            *self._pool.running,
+        ]
+        return 1 + max(trial.number for trial in trials if trial.series == series)
 
     def _repeat_request(self, trial: GateTrial, failure: Result) -> TrialRequest:
         """A long trial is repeated for as long as it took to fail."""
-        request = self._request(trial)
-        name, watch_s = f"{request.options.name}-previous", failure.took_s
-        return replace(
-            request, options=replace(request.options, seed=failure.seed, name=name, watch_s=watch_s)
-        )
+        request = self._request(replace(failure.trial, role=trial.role, is_extra=False))
+        name = request.options.name + "-previous" * (trial.role == "previous")
+        deadline = {"network.recovery": f"{trial.recovery_s}s"} if trial.recovery_s else {}
+        options = replace(request.options, seed=failure.seed, name=name, watch_s=failure.took_s)
+        return replace(request, options=options, sets={**request.sets, **deadline})
 
     def _update_decision(self) -> None:
         """Recompute the decision, and write it to the campaign's folder."""
@@ -356,7 +384,7 @@ class CampaignScheduler:
             self._on_trial(result)
         for line in item_lines(self._new_differences(), LOG_WIDTH):
             self._pool.note(line)
-        if result.trial.role == "previous":
+        if result.trial.is_repeat:
             return
         if result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"

@@ -1,4 +1,4 @@
-"""The standard gate refuses a defect of the new version, and shows that the previous one lacks it."""
+"""The standard gate refuses a defect of the new version, and shows whether the previous one has it."""
 
 import json
 
@@ -6,23 +6,28 @@ import pytest
 
 from tests.system.conftest import seatrial
 
-pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.core]
+pytestmark = [pytest.mark.system, pytest.mark.lab]
 
 
-def test_a_refusal_is_repeated_once_on_the_previous_version(tmp_path):
+@pytest.mark.parametrize(
+    ("previous", "failure", "trials"),
+    [pytest.param({"bugs": "loses-its-disk"}, "same", 1, marks=pytest.mark.core), ({}, "new", 3)],
+)
+def test_a_refusal_is_repeated_until_it_is_known_to_be_new(tmp_path, previous, failure, trials):
     nodes = {"count": 4, "use": "devnet", "layer": "300ms", "versions": {"v2": {"bugs": "loses-its-disk"}}}
+    nodes |= previous
     earlier = ["compare-periods", "compare-halves", "rollback", "pause-any-node", "relapse"]
     skip = dict.fromkeys([*earlier, "partition-halves", "partition-thirds", "crash-f-plus-one"], "slow")
     (network := tmp_path / "network.yaml").write_text(
         json.dumps({"driver": "local", "nodes": nodes, "skip": skip})
     )
     options = "--out", str(tmp_path / "runs"), "--jobs", "1", "--json"
-    ended = seatrial("gate", "--network", str(network), *options, within_s=200)
+    ended = seatrial("gate", "--network", str(network), *options, within_s=450)
     assert ended.code == 1, str(ended)
     assert [(one["scenario"], one["failure"]) for one in ended.verdict["regressions"]] == [
-        ("crash-all", "new")
+        ("crash-all", failure)
     ]
-    assert [one["verdict"] for one in ended.verdict["trials"]] == ["violated"]
+    assert [one["verdict"] for one in ended.verdict["trials"]] == ["violated"] * trials
     (folder,) = (tmp_path / "runs").glob("*-standard")
     assert seatrial("gate", str(folder), "--json").verdict["regressions"] == ended.verdict["regressions"]
     assert seatrial("verify", str(folder)).code == 0

@@ -7,9 +7,13 @@ Besides the definition, the decision and the trials, ``gate.json`` has these key
 - ``caveats``: the limits of a launch that follow from the files alone.
 - ``candidate``: see ``Candidate``. Each series and trial then has a ``role`` (see ``TrialRole``), and each
   trial the ``versions`` that met its faults.
-- ``regressions``: for each failed ``scenario``, the ``run`` on the previous version, and whether the
-  ``failure`` is ``new``, the ``same``, ``different`` or ``unknown``. Such a repeat has a record in
-  ``attempts/``, but is not among ``trials``, and no rule or summary counts it.
+- ``regressions``: for each failed ``scenario``, a ``run`` on the previous version, whether the ``failure``
+  is ``new``, the ``same``, ``different``, ``intermittent`` or ``unknown``, and how many runs ``failed``
+  ``of`` those of the ``candidate`` and the ``previous`` version. A repeat on the previous version has a
+  record in ``attempts/``, but is not among ``trials``, and no rule or summary counts it. One on the candidate
+  is an ``extra`` trial that is marked ``repeat``.
+- ``deadlines``: for each ``scenario`` in which the previous version missed the deadline (``missed_s``), the
+  one that it met (``met_s``) in a further ``run``, and its slowest recovery there (``recovered_s``).
 - ``compared``: the ``previous`` and ``candidate`` versions, or why nothing was compared (``problem``).
 - ``comparisons``: see ``Comparison``. The ``waiver`` of each is the one that accepts it, or that would.
 - ``unused_waivers``: each ``waiver`` of ``accept`` that accepted nothing, with the ``cause``.
@@ -228,7 +232,8 @@ def _search_tally(gate: Gate, results: Sequence[Result]) -> list[Tally]:
 
 
 def _trial_to_json(result: Result) -> dict[str, Any]:
-    return records.to_json(result) | ({"extra": True} if result.trial.is_extra else {})
+    flags = {"extra": result.trial.is_extra, "repeat": result.trial.is_repeat}
+    return records.to_json(result) | {key: True for key, is_set in flags.items() if is_set}
 
 
 def _differences_to_json(gate: Gate, decision: Decision, again: str) -> dict[str, Any]:

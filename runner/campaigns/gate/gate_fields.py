@@ -212,10 +212,13 @@ class GateFields(Values):
     the nodes of its first trial cannot be created, are never ready, or meet the steady state in no sample. It
     also ends if it has more inconclusive trials than allowed before any other.
 
-    A failed trial is repeated once on the previous version, with the same seed. The failure is the same if
-    that version fails the same check at the same step, and for a crash with the same message; see
-    ``regressions`` in ``gate.json``. There, each trial has a ``role``, which is ``candidate`` or ``mixed``,
-    and the ``versions`` that its faults met."""
+    A failed trial is repeated on the previous version, with the same seed. The failure is the same if that
+    version fails the same check at the same step, and for a crash with the same message. If that version
+    holds, each version gets up to three runs; with ``held`` below 100%, and for a trial of the search, only
+    the previous one does. If it misses the deadline, it runs with twice and then six times that deadline. A
+    further repeat starts only if it should end within six minutes of the first. See ``regressions`` and
+    ``deadlines`` in ``gate.json``. There, each trial has a ``role``, which is ``candidate`` or ``mixed``, and
+    the ``versions`` that its faults met."""
     scenarios: Annotated[list[SeriesFields], Field(min_length=1)]
     """Scenarios to run."""
     baseline: str | None = None

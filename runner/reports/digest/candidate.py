@@ -7,13 +7,15 @@ from collections.abc import Iterator, Sequence
 from runner.records.comparison import ROLLBACK
 from runner.reports.digest.comparisons import failed_rollbacks
 from runner.reports.digest.model import Item, Mark, Record
+from runner.reports.formatting import count
 
 _BEYOND_THE_GATE = ("Byzantine nodes", "full or failing disks", "long runs")
-_COMPARISONS = {
-    "new": "the failure is new: {previous} passed {scenarios} in one repeat",
-    "same": "the failure is not new: {previous} also failed {scenarios}",
-    "different": "the failure may be new: {previous} failed {scenarios} in another way or at another step",
-    "unknown": "whether the failure is new is unknown: {previous} has no comparable result for {scenarios}",
+_NOVELTY = {
+    "new": "the failure is new",
+    "same": "the failure is not new",
+    "different": "the failure may be new, as the previous version failed in another way or at another step",
+    "intermittent": "the failure comes and goes, so it may not be new",
+    "unknown": "whether the failure is new is unknown",
 }
 
 
@@ -22,11 +24,32 @@ def _previous(candidate: Record) -> str:
 
 
 def regression_items(gate: Record) -> Iterator[Item]:
-    """Say how the previous version did in the failed scenarios."""
-    for comparison, template in _COMPARISONS.items():
-        if names := [one["scenario"] for one in gate.get("regressions", ()) if one["failure"] == comparison]:
-            text = template.format(previous=_previous(gate["candidate"]), scenarios=", ".join(names))
-            yield Item(Mark.NOTE, text + ", because it stops at the halt" * gate["candidate"]["at_halt"])
+    """Say how often each version failed in the failed scenarios."""
+    candidate = gate["candidate"]
+    for one in gate.get("regressions", ()):
+        text = f"{one['scenario']}: {_NOVELTY[one['failure']]}"
+        if candidate["at_halt"]:
+            text += f", because {_previous(candidate)} stops at the halt"
+        elif previous := one.get("previous"):
+            own = (
+                f"the candidate failed {one['candidate']['failed']} of {count(one['candidate']['of'], 'run')}"
+            )
+            other = f"{previous['failed']} of {previous['of']}" if previous["of"] else "has no comparable run"
+            text += f": {own}, and {_previous(candidate)} {other}"
+        yield Item(Mark.NOTE, text)
+
+
+def deadline_items(gate: Record) -> Iterator[Item]:
+    """Give the line for a deadline that the previous version misses too, with one that it has met."""
+    if rows := gate.get("deadlines"):
+        row = max(rows, key=lambda one: one["met_s"])
+        text = (
+            f"{_previous(gate['candidate'])} misses the deadline of {row['missed_s']:g} s "
+            f"in {row['scenario']}, but meets {row['met_s']} s: its slowest recovery took "
+            f"{row['recovered_s']:.1f} s; if that is acceptable, set this in the network file, "
+            "and start a new gate:"
+        )
+        yield Item(Mark.NOTE, text, code=[f"recovery: {row['met_s']}s"])
 
 
 def skip_items(gate: Record) -> Iterator[Item]:

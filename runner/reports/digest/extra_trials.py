@@ -13,7 +13,7 @@ RULE = "extra trials"
 def has_extra_trials(gate: Record) -> bool:
     """Return whether a budget added anything to a gate."""
     return "search" in gate or any(
-        one.get("extra") for one in (*gate["trials"], *gate.get("interrupted", ()))
+        one.get("extra") and not one.get("repeat") for one in (*gate["trials"], *gate.get("interrupted", ()))
     )
 
 

@@ -45,7 +45,12 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     """Return the decision with each distinct failure. Their details come from the gate's ``folder``."""
     failures, rules = list(_failures(gate, folder)), list(_rules(gate))
     if obstacles := _obstacles(gate, failures):
-        items = [*obstacles, *_lines(gate), *waiver_changes.advice_items(gate, [])]
+        items = [
+            *obstacles,
+            *candidate.deadline_items(gate),
+            *_lines(gate),
+            *waiver_changes.advice_items(gate, []),
+        ]
         return Digest(gate["answer"], gate["gate"], "no trial could be judged", items)
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
@@ -113,7 +118,7 @@ def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     others = [item for item in (*findings, *items) if item.mark not in (Mark.FAILED, Mark.PASSED)]
     if gate["answer"] == "do not launch":  # a defect from before the faults may be the cause
         refusals += (Item(Mark.WARNING, text) for text in _missing_checks(gate))
-    notes = [*candidate.regression_items(gate), *candidate.skip_items(gate)]
+    notes = [*candidate.regression_items(gate), *candidate.deadline_items(gate), *candidate.skip_items(gate)]
     return [*refusals, *notes, *others, *passed]
 
 
@@ -204,7 +209,8 @@ def _rules(gate: Record) -> Iterator[Item]:
     reasons = [reason for reason in reasons if not any(reason in rule["evidence"] for rule in decisive)]
     evidence = {rule["rule"]: _new_evidence(rule, gate) for rule in decisive}
     yield from (Item(mark, f"rule '{name}' {status}: {_first(own)}") for name, own in evidence.items() if own)
-    if explained := [name for name, own in evidence.items() if not own and name != comparisons.RULE]:
+    implied = [comparisons.RULE, *[extra_trials.RULE] * (not extra_trials.has_extra_trials(gate))]
+    if explained := [name for name, own in evidence.items() if not own and name not in implied]:
         yield Item(mark, f"a launch requires that {_requirements(explained, gate)}")
     if gate["answer"] != "launch":
         yield from (Item(mark, reason) for reason in reasons)

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 from faults.agent.protocol.excerpt import CUT, END
-from runner.campaigns.gate.candidate.regressions import compare, first_failures
+from runner.campaigns.gate.candidate.regressions import failures_of
 from runner.campaigns.model import Gate, Result
 from runner.campaigns.trials import rejudging
 from runner.campaigns.trials.history import History
@@ -64,16 +64,9 @@ def shared_waivers(gate: Gate, history: History) -> list[Entry]:
     """Return the waivers for the failures that the previous version has shown too, or alone."""
     if history.folder is None:
         return []
-    repeats = {repeat.trial.series: repeat for repeat in history.on_previous}
-    pairs = [
-        (failure, repeats[name])
-        for name, failure in first_failures(gate, [*history.results, *history.interrupted]).items()
-        if compare(failure, repeats.get(name)) == "same"
-    ]
-    decided = {result.trial.series for result in history.results if result.counts}
-    pairs += [
-        (one, one) for one in history.results if one.has_previous_failed and one.trial.series not in decided
-    ]
+    failures = failures_of(gate, [*history.results, *history.interrupted], history.on_previous)
+    # A longer deadline keeps the check that a waiver would remove.
+    pairs = [(one.failure, one.shared) for one in failures if one.shared and not one.meets_deadline]
     waivers: list[Entry] = []
     for failure, repeat in pairs:
         with suppress(*rejudging.UNREADABLE):

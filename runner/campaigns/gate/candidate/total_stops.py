@@ -20,6 +20,10 @@ GAP = Gap(
     "if the candidate fixes it, skip only compare-periods",
     {"skip": dict.fromkeys((RESTART_ALL, "crash-all", "power-loss"), "WHY")},
 )
+_SLOW = Gap(
+    "total_stop",
+    "the previous version recovers too slowly from a stop of all nodes, which is how the trials upgrade",
+)
 
 
 def without_blame(gate: Gate, results: Sequence[Result], on_previous: Sequence[Result]) -> list[Result]:
@@ -37,9 +41,10 @@ def without_blame(gate: Gate, results: Sequence[Result], on_previous: Sequence[R
     has_survived = any(one.held and one.trial.role == "candidate" for one in results)
     if has_survived or not any(map(failed_in_stop, controls)):
         return [*results]
-    return [_with_gap(one) if failed_in_stop(one) else one for one in results]
+    gap = _SLOW if any(one.held and one.trial.recovery_s for one in on_previous) else GAP
+    return [_with_gap(one, gap) if failed_in_stop(one) else one for one in results]
 
 
-def _with_gap(result: Result) -> Result:
-    result = replace(result, gaps=(*result.gaps, GAP))
+def _with_gap(result: Result, gap: Gap) -> Result:
+    result = replace(result, gaps=(*result.gaps, gap))
     return result if result.damage else replace(result, outcome="inconclusive", failures=frozenset())

@@ -376,7 +376,7 @@ def failed(*checks):
 @pytest.mark.parametrize(
     ("mark", "checks", "damage", "comparison"),
     [
-        ("+", set(), (), "new"),
+        ("+", set(), (), "passed"),
         ("?", set(), (), "unknown"),
         ("-", {"agree"}, (), "same"),
         ("-", {"up"}, (), "different"),
@@ -395,10 +395,10 @@ HANG = {"overdue_stops": (StopVerdict("n1", 1.0, 2.0, 2.0, -9, True, "forced", o
     ("symptom", "previous_stop", "comparison"),
     [
         (HANG, "forced", "same"),
-        (HANG, "clean", "new"),
-        (HANG, "crashed", "new"),
+        (HANG, "clean", "passed"),
+        (HANG, "crashed", "passed"),
         (failed("no_crash"), "crashed", "unknown"),
-        (failed("agree"), "forced", "new"),
+        (failed("agree"), "forced", "passed"),
     ],
 )
 def test_a_waiver_of_the_previous_stop_does_not_make_a_failure_new(symptom, previous_stop, comparison):
