@@ -7,7 +7,14 @@ from functools import partial
 from typing import Any
 
 from faults.model import LinkCondition, NetworkModel
-from runner.measurements.link_sampling import MAX_BASELINE_PAIRS, Request, chosen_pairs, own_effect, requests
+from runner.measurements.link_sampling import (
+    MAX_BASELINE_PAIRS,
+    Contrast,
+    Request,
+    chosen_pairs,
+    own_effect,
+    requests,
+)
 from runner.measurements.measurement import (
     BEFORE_END_S,
     SETTLE_S,
@@ -68,7 +75,7 @@ class LinkMeasurement(Measurement):
         if pairs:
             baseline_conditions = dict(list(pairs.items())[:MAX_BASELINE_PAIRS])
             # A baseline belongs to no fault occurrence, so the name is empty.
-            self._measure(occurrence="", conditions=baseline_conditions, available_s=room_s, without={})
+            self._measure("", baseline_conditions, room_s, without={}, contrasts={})
 
     def begun(self, phase: Phase) -> None:
         """At the start of a phase, schedule the measurements of each link fault.
@@ -82,17 +89,12 @@ class LinkMeasurement(Measurement):
             if phase.has(occurrence):
                 self._schedule_during(occurrence, phase)
             elif self._conditions.get(occurrence.name):  # the fault is inactive and awaits its heal check
-                # Expect the links' present conditions. A link keeps the fault's bandwidth limit in the
-                # request, because only a burst faster than that limit can show that the limit is gone.
                 probed = self._ports[occurrence.name]
-                conditions_after_heal = {
-                    pair: probed.met(phase.change.model.link(*pair), pair)
-                    | LinkCondition(rate_bit_s=during_fault.rate_bit_s)
+                contrasts = {
+                    pair: (during_fault, probed.met(phase.change.model.link(*pair), pair))
                     for pair, during_fault in self._conditions[occurrence.name].items()
                 }
-                measure = partial(
-                    self._measure_after, occurrence.name, conditions_after_heal, phase.available_s
-                )
+                measure = partial(self._measure_after, occurrence.name, contrasts, phase.available_s)
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
     def _pairs(self, occurrence: PlannedOccurrence, total: NetworkModel, t: float) -> list[Pair]:
@@ -118,7 +120,8 @@ class LinkMeasurement(Measurement):
         # Measure a second time only if the fault ends with this phase.
         second_at_s = None
         if until is not None and not active_units(occurrence.spans, until):
-            second_at_s = self._second_measurement_time(expected, until, available_s)
+            contrasts = {pair: (expected[pair], conditions_without_fault[pair]) for pair in pairs}
+            second_at_s = self._second_measurement_time(contrasts, until, available_s)
 
         link_states = {pair: (expected[pair], model.is_cut(*pair)) for pair in pairs}
         per_measurement_s = available_s if second_at_s is None else available_s / 2
@@ -158,17 +161,18 @@ class LinkMeasurement(Measurement):
         self._run.ask("sockets", on_graph, monitor=True)
 
     def _second_measurement_time(
-        self, expected: Mapping[Pair, LinkCondition], until: float, available_s: float
+        self, contrasts: Mapping[Pair, Contrast], until: float, available_s: float
     ) -> float | None:
         """Return when to measure the links a second time, to show that the fault lasted until its end.
 
         The second measurement is timed to finish just before ``until``, the timeline time at which the fault
         ends. The two measurements must share the ``available_s`` seconds. Return None if half of that time is
-        too short for a reliable measurement. ``expected`` has the link condition of each node pair.
+        too short for a reliable measurement.
         """
+        expected = {pair: with_fault for pair, (with_fault, _) in contrasts.items()}
         # Plan the measurement requests for the whole time and for half of it, to compare them.
-        full_time_requests = requests(expected, available_s, self._run.fleet.host_of)
-        half_time_requests = requests(expected, available_s / 2, self._run.fleet.host_of)
+        full_time_requests = requests(expected, available_s, self._run.fleet.host_of, contrasts)
+        half_time_requests = requests(expected, available_s / 2, self._run.fleet.host_of, contrasts)
         all_pairs_fit = sum(len(request.pairs) for request in half_time_requests) == len(expected)
         if not all_pairs_fit or any(request.over_s < MIN_DURATION_S for request in half_time_requests):
             return None
@@ -206,20 +210,25 @@ class LinkMeasurement(Measurement):
         """
         self._last_measured_states[occurrence] = link_states
         conditions = {pair: expected for pair, (expected, _is_cut) in link_states.items()}
-        all_pairs_fit = self._measure(occurrence, conditions, available_s, without)
+        contrasts = {pair: (conditions[pair], without[pair]) for pair in conditions}
+        all_pairs_fit = self._measure(occurrence, conditions, available_s, without, contrasts)
         if not all_pairs_fit:
             del self._last_measured_states[occurrence]
 
-    def _measure_after(
-        self, occurrence: str, after: Mapping[Pair, LinkCondition], available_s: float
-    ) -> None:
-        """Measure the links of a healed fault ``occurrence``, which should have the conditions ``after``.
+    def _measure_after(self, occurrence: str, contrasts: Mapping[Pair, Contrast], available_s: float) -> None:
+        """Measure the links of a healed fault ``occurrence``, to tell their conditions from its own.
 
         If all pairs fit in ``available_s`` seconds, the occurrence is finished and forgotten. Otherwise the
         next phase measures them again.
         """
         self._last_measured_states.pop(occurrence, None)
-        all_pairs_fit = self._measure(occurrence, after, available_s, without={})
+        # A link keeps the fault's bandwidth limit in the request, because only a burst faster than that limit
+        # can show that the limit is gone.
+        after = {
+            pair: healed | LinkCondition(rate_bit_s=during_fault.rate_bit_s)
+            for pair, (during_fault, healed) in contrasts.items()
+        }
+        all_pairs_fit = self._measure(occurrence, after, available_s, {}, contrasts)
         if all_pairs_fit:
             self._conditions.pop(occurrence, None)
 
@@ -235,13 +244,14 @@ class LinkMeasurement(Measurement):
         conditions: Mapping[Pair, LinkCondition],
         available_s: float,
         without: Mapping[Pair, LinkCondition],
+        contrasts: Mapping[Pair, Contrast],
     ) -> bool:
         """Request link measurements that fit in ``available_s`` seconds. Return whether all pairs fit.
 
         ``conditions`` are the expected link conditions. ``without`` has those without the fault
         ``occurrence``, for the journal. If a request fails, the next phase measures the links again.
         """
-        batches = requests(conditions, available_s, self._run.fleet.host_of)
+        batches = requests(conditions, available_s, self._run.fleet.host_of, contrasts)
         probed = self._ports.get(occurrence, ProbedPort())
         for request in batches:
             self._run.ask(
@@ -253,6 +263,7 @@ class LinkMeasurement(Measurement):
                 within_s=request.within_s,
                 pairs=[list(pair) for pair in request.pairs],
                 count=request.count,
+                size=request.size,
                 over=request.over_s,
                 rate=request.rate,
                 trains=request.trains,

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import math
 import random
+from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import islice, product
 from typing import Any
@@ -19,9 +20,11 @@ from faults.model import LinkCondition, NetworkModel
 from runner.networks.agents.fleet import LEAD_TIME_S
 from runner.plan.changes import active_units
 from runner.plan.model import PlannedOccurrence
-from runner.verification.packet_stats import MAX_TESTED_BIT_S
+from runner.verification.packet_stats import MAX_TESTED_BIT_S, PROBABILITIES
 
 Pair = tuple[str, str]
+Contrast = tuple[LinkCondition, LinkCondition]
+"""A link's conditions with and without a fault."""
 
 PAIRS_PER_LINK = 2
 MAX_PAIRS = 16
@@ -33,6 +36,16 @@ MAX_BASELINE_PAIRS = 48
 PACKETS = 400
 MAX_PAIR_PPS, MAX_TOTAL_PPS = 200, 2000
 """The maximum packets per second, per pair and for all pairs of a measurement."""
+EVENTS = 25
+"""How many packets a measurement expects to be lost, duplicated, reordered or corrupted."""
+DENSE_PPS, DENSE_PACKETS, DENSE_MAX_S = 10_000, 100_000, 20.0
+"""The limits for all pairs of a measurement that needs more than ``PACKETS``: rate, number and duration."""
+DENSE_BYTES, CORRUPTIBLE_BYTES = 100, 500
+"""The payload of such packets. A corrupted bit must mostly hit the payload, not a header."""
+IN_FLIGHT, REORDER_S = 4, 0.5
+"""The delayed packets that a reordered one can overtake, and the shortest stream that is so dense."""
+MAX_LOCAL_BIT_S = 2.5e9
+"""The highest bandwidth limit that is tested within a host, if no other setting can verify the fault."""
 MIN_PACKETS = 20
 SHORTEST_S = 0.2
 WAIT_S = 0.5
@@ -133,6 +146,8 @@ class Request:
     wait_s: float
     trains: int | None = None
     """The number of pairs, counted from the first, whose bandwidth is tested. None stands for all."""
+    size: int | None = None
+    """The payload of the stream's packets in bytes; None for the monitor's default."""
 
     @property
     def skips_bandwidth(self) -> bool:
@@ -153,18 +168,26 @@ class Request:
 
 
 def requests(
-    conditions: Mapping[Pair, LinkCondition], room_s: float, host_of: Callable[[str], str]
+    conditions: Mapping[Pair, LinkCondition],
+    room_s: float,
+    host_of: Callable[[str], str],
+    contrasts: Mapping[Pair, Contrast] | None = None,
 ) -> list[Request]:
     """Plan the measurements that verify the link conditions of these (sender, receiver) pairs.
 
     Pairs with the same hosts and the same bandwidth limit share one measurement. It sends
     ``PACKETS`` packets per pair, or fewer if it would otherwise not fit into ``room_s`` seconds. A
-    measurement is omitted if that leaves too little time or too few packets.
+    measurement is omitted if that leaves too little time or too few packets. It sends more if that is needed
+    to tell apart the two conditions that ``contrasts`` has for a pair. A baseline has none.
     """
+    contrasts = contrasts or {}
     pairs_by_host_and_rate: dict[tuple[frozenset[str], float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
-        rate = condition.rate_bit_s if (condition.rate_bit_s or 0) <= MAX_TESTED_BIT_S else None
-        pairs_by_host_and_rate.setdefault((frozenset(map(host_of, pair)), rate), []).append(pair)
+        hosts = frozenset(map(host_of, pair))
+        is_only_proof = len(hosts) == 1 and pair in contrasts and _differ_only_in_rate(*contrasts[pair])
+        highest = MAX_LOCAL_BIT_S if is_only_proof else MAX_TESTED_BIT_S
+        rate = condition.rate_bit_s if (condition.rate_bit_s or 0) <= highest else None
+        pairs_by_host_and_rate.setdefault((hosts, rate), []).append(pair)
     planned = []
     for (hosts, rate), pairs in pairs_by_host_and_rate.items():
         max_delay_s = max(
@@ -174,8 +197,8 @@ def requests(
         # Two hosts start together after a lead time, and never cut a wait for packets short.
         lead_s = 0.0 if len(hosts) == 1 else LEAD_TIME_S + (0.0 if rate is None else wait_s)
         available_s = room_s - max_delay_s - lead_s
-        # The packets per second (PPS) are limited both for each pair and for all pairs together.
-        full_duration_s = max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS)
+        stream = _Stream.of(len(pairs), [contrasts[pair] for pair in pairs if pair in contrasts], rate)
+        full_duration_s = stream.full_duration_s
         trains = 0
         if rate is not None:
             # One round of trains may shorten the stream of packets. Further rounds use only spare time.
@@ -186,10 +209,61 @@ def requests(
             if not trains and all(conditions[pair] == LinkCondition(rate_bit_s=rate) for pair in pairs):
                 continue
         duration_s = min(available_s, full_duration_s)
-        count = min(PACKETS, int(MAX_PAIR_PPS * duration_s), int(MAX_TOTAL_PPS * duration_s / len(pairs)))
-        if duration_s >= SHORTEST_S and count >= MIN_PACKETS:
-            planned.append(Request(tuple(pairs), count, duration_s, rate, wait_s, trains))
+        if duration_s >= SHORTEST_S and (count := stream.count(duration_s)) >= MIN_PACKETS:
+            size = stream.dense_bytes if count > PACKETS else None
+            planned.append(Request(tuple(pairs), count, duration_s, rate, wait_s, trains, size))
     return planned
+
+
+def _differ_only_in_rate(one: LinkCondition, other: LinkCondition) -> bool:
+    return replace(one, rate_bit_s=other.rate_bit_s) == other
+
+
+@dataclass(frozen=True)
+class _Stream:
+    """The packets that each of a measurement's pairs needs, before any bandwidth test."""
+
+    pairs: int
+    needed: int
+    """The packets that show the rarest impairment."""
+    needed_pps: float
+    """The packets per second that show reordering."""
+    dense_pps: float
+    dense_bytes: int
+
+    @classmethod
+    def of(cls, pairs: int, contrasts: list[Contrast], rate: float | None) -> _Stream:
+        needed, needed_pps = 0, 0.0
+        # Verification pools the pairs that have the same two probabilities.
+        pools = Counter(
+            (name, getattr(a, name), getattr(b, name)) for a, b in contrasts for name in PROBABILITIES
+        )
+        for (_, p, q), pooled in pools.items():
+            total = EVENTS * max(p, q) / (p - q) ** 2 if p != q else 0
+            if total <= 3 * DENSE_PACKETS:  # beyond that, the most packets allowed would prove nothing
+                needed = max(needed, min(math.ceil(total / pooled), DENSE_PACKETS // pairs))
+        for one, other in contrasts:
+            if one.reorder != other.reorder and (delay_s := max(one.delay_s, other.delay_s)):
+                needed_pps = max(needed_pps, IN_FLIGHT / delay_s)
+        size = CORRUPTIBLE_BYTES if any(c.corrupt for both in contrasts for c in both) else DENSE_BYTES
+        # The stream takes at most half of a bandwidth limit. 60 bytes allow for the headers.
+        dense_pps = min(DENSE_PPS / pairs, rate / 2 / 8 / (size + 60) if rate else math.inf)
+        return cls(pairs, needed, min(needed_pps, dense_pps), dense_pps, size)
+
+    @property
+    def full_duration_s(self) -> float:
+        """The duration of the stream if there is time for it."""
+        usual_s = max(PACKETS / MAX_PAIR_PPS, PACKETS * self.pairs / MAX_TOTAL_PPS)
+        if self.needed_pps:
+            usual_s = min(usual_s, max(REORDER_S, PACKETS / self.needed_pps))
+        return max(usual_s, min(self.needed / self.dense_pps, DENSE_MAX_S) if self.needed > PACKETS else 0)
+
+    def count(self, duration_s: float) -> int:
+        """Return the packets per pair to send in this time."""
+        # The packets per second (PPS) are limited both for each pair and for all pairs together.
+        usual = min(PACKETS, MAX_PAIR_PPS * duration_s, MAX_TOTAL_PPS * duration_s / self.pairs)
+        dense = min(self.needed, round(self.dense_pps * duration_s))
+        return int(min(max(usual, dense, self.needed_pps * duration_s), DENSE_PACKETS))
 
 
 def _bandwidth_test_s(pairs: int, rate: float, wait_s: float) -> float:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
+from itertools import islice
 from typing import Any
 
 from faults.conditions.links import SHAPES
@@ -39,6 +40,8 @@ from runner.verification.result import TOLERANCE_S, ClaimResult, as_commanded
 Pair = tuple[str, str]
 SHOWN = 3
 """The maximum number of mismatching pairs reported individually."""
+CONTROLS = 3
+"""The measurements without the fault that are pooled on each side of it."""
 BLOCKED = "no probe packet ever passed between these hosts; open UDP ports 61000 to 65000"
 NO_ROUND_TRIP = "between hosts it is measured by round trip, but the way back is blocked or changed"
 OUT_OF_REACH = "lower 'rate', or add a 'delay' to the step, which then verifies it"
@@ -190,6 +193,9 @@ def _affected_pairs(
                     baseline_stats,
                     baseline_condition,
                     port=check.event.get("port"),
+                    controls=_controls(index, pair, alternative, interval.start, end)
+                    if any(getattr(expected, name) != getattr(alternative, name) for name in PROBABILITIES)
+                    else (),
                 )
             )
     faulted_nodes = interval.units  # None if the fault applies to all its targets
@@ -235,6 +241,22 @@ def _baseline(
         unlimited = (stats.rate for stats, link in reliable if stats.rate and link == first_condition)
         first = replace(first, rate=next(unlimited, None))
     return first, first_condition
+
+
+def _controls(
+    index: JournalIndex, pair: Pair, alternative: LinkCondition, start: float, end: float
+) -> tuple[PacketStats, ...]:
+    """Return the pair's nearest measurements under ``alternative`` before ``start`` and after ``end``."""
+    controls: list[PacketStats] = []
+    for checks in (_checks(index, 0.0, start + 0.01)[::-1], _checks(index, end, float("inf"))):
+        matching = (
+            stats
+            for check in checks
+            for measured_pair, stats in check.stats_by_pair()
+            if measured_pair == pair and _constant_condition(index, check, pair) == alternative
+        )
+        controls += islice(matching, CONTROLS)
+    return tuple(controls)
 
 
 def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Iterator[ParameterResult]:

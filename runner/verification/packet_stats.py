@@ -8,13 +8,14 @@ and bandwidth by the throughput of a packet train.
 
 - Loss, duplication, corruption and reordering: the configured probability must lie in the confidence interval
   (99% jointly over all measurements of a phase, allowing for 0.2% background loss). The alternative must lie
-  outside the interval pooled over all pairs, or there are too few packets to decide.
+  outside the interval pooled over all pairs, or there are too few packets to decide. A count that the
+  background could explain must also exceed that of the same pairs without the fault (p < 0.001).
 - Latency: the change in the median must match within the larger of 2 ms and 10%, plus the measurement's
   scheduling delay. For jitter, the change in spread must match within 2 ms or 25%. A result closer to no
   change than to the configured one is not evidence. A rate-limited link may add queueing delay.
 - Bandwidth: throughput may exceed the limit by at most 10%. Less than 90% of the limit is not evidence,
-  because the nodes' own traffic may have used the rest. Limits above 200 Mbit/s get no train. If the trains
-  cannot reach a limit, the fault's other properties decide, because one traffic class applies them all.
+  because the nodes' own traffic may have used the rest. Limits above 200 Mbit/s may get no train. If the
+  trains cannot reach a limit, the fault's other properties decide, as one traffic class applies them all.
 - Heal: only a measurement that would verify the fault disproves its heal. A deviation of up to a quarter of
   the fault's effect is noise, and any other leaves the heal unverified.
 """
@@ -35,13 +36,17 @@ MIN_PACKETS = 20
 """The minimum number of packets for a conclusive measurement."""
 NOISE_FRACTION = 0.002
 """The fraction of packets that any network may lose or reorder."""
+CONTROL_CONFIDENCE = 0.998
+"""The two-sided confidence level for exceeding the count of the measurements without the fault."""
+BURST_S, BURST_VISIBILITY = 0.005, 1 / 3
+"""The monitor sends in bursts. Under a delay shorter than this, only some reordered packets overtake one."""
 DELAY_S, DELAY_SHARE = 0.002, 0.10
 JITTER_SHARE = 0.25
 RATE_SHARE = 0.10
 RATE_FREE = 1.2
 """The factor by which throughput must exceed a bandwidth limit to show that it is absent."""
 MAX_TESTED_BIT_S = 200e6
-"""The highest bandwidth limit that test traffic tries to exceed."""
+"""The highest bandwidth limit that test traffic always tries to exceed."""
 RESIDUE = 0.25
 """The fraction of a fault's effect up to which a deviation after the heal is the network's own noise."""
 QUEUE_S = 0.5
@@ -118,6 +123,8 @@ class MeasuredPair:
     base_condition: LinkCondition = LinkCondition()
     is_after_heal: bool = False
     port: str | int | None = None
+    controls: tuple[PacketStats, ...] = ()
+    """The pair's measurements under the ``alternative``, before and after the fault."""
 
     @property
     def parameters(self) -> list[str]:
@@ -215,11 +222,29 @@ def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CO
     low, high = confidence_interval(count, total, level)
     # The alternative is ruled out if its expected range lies outside the confidence interval.
     alternative_min, alternative_max = _expected_fraction_range(part, cases[0].alternative, cases[0])
-    if low > alternative_max or high < alternative_min:
+    if low > alternative_max + NOISE_FRACTION or high < alternative_min:
+        return ""
+    if _exceeds_controls(part, cases, count, total):
         return ""
     expected = format_percent(getattr(cases[0].expected, part))
     other = format_percent(getattr(cases[0].alternative, part))
     return f"{total} packets are too few to distinguish {LABELS.get(part, part)} of {expected} from {other}"
+
+
+def _exceeds_controls(parameter: str, cases: Sequence[MeasuredPair], count: int, total: int) -> bool:
+    """Return whether chance cannot explain ``count`` affected packets of ``total``, given the controls."""
+    controls = [
+        _affected_and_total(parameter, replace(case, stats=control))
+        for case in cases
+        for control in case.controls
+        if control.counts_valid or not control.unreliable_reason
+        # A sparser stream would show less of the network's own reordering.
+        if parameter != "reorder" or control.gap_s <= 1.5 * case.stats.gap_s
+    ]
+    control_count, control_total = sum(one[0] for one in controls), sum(one[1] for one in controls)
+    # Without an effect, the affected packets would be shared out like all packets.
+    lowest_share, _ = confidence_interval(count, count + control_count, CONTROL_CONFIDENCE)
+    return lowest_share > total / (total + control_total)
 
 
 def format_parameter(part: str, condition: LinkCondition) -> str:
@@ -283,14 +308,15 @@ def _expected_reordering(link: LinkCondition, packet_interval_s: float) -> tuple
     # if each earlier packet that would be in flight was itself reordered or lost.
     reordered_or_lost = link.reorder + link.loss * (1 - link.reorder)
     invisible_fraction = reordered_or_lost ** max(1, packets_in_flight)
-    return link.reorder * (1 - invisible_fraction), (1.0 if jitter_reorders else link.reorder)
+    visibility = (1 - invisible_fraction) * (BURST_VISIBILITY if link.delay_s < BURST_S else 1)
+    return link.reorder * visibility, (1.0 if jitter_reorders else link.reorder)
 
 
 def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Match:
     """Check whether the confidence interval of a measured probability overlaps its expected range.
 
     ``parameter`` names the impairment, such as "loss", and ``level`` is the confidence level. The expected
-    range is widened by ``NOISE_FRACTION`` at both ends.
+    range is widened by ``NOISE_FRACTION`` at both ends, but at most down to half of its lower end.
     """
     count, total = _affected_and_total(parameter, case)
     if total < MIN_PACKETS:
@@ -307,7 +333,7 @@ def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Ma
         f"{100 * count / total:.3g}% of {total} packets "
         f"(confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
     )
-    if low <= expected_max + NOISE_FRACTION and high >= expected_min - NOISE_FRACTION:
+    if low <= expected_max + NOISE_FRACTION and high >= max(expected_min - NOISE_FRACTION, expected_min / 2):
         return Match(True, text)
     _, alternative_max = _expected_fraction_range(parameter, case.alternative, case)
     return Match(False, text, residue=_residue(count / total, expected_max, alternative_max))
@@ -410,8 +436,8 @@ def _compare_throughput(case: MeasuredPair) -> Match:
     limit, former_limit = case.expected.rate_bit_s, case.alternative.rate_bit_s
     lowest = min(rate for rate in (limit, former_limit) if rate)
     if stats.rate is None:
-        if lowest > MAX_TESTED_BIT_S:
-            reason = f"limits above {format_bit_rate(MAX_TESTED_BIT_S)} are not measured"
+        if lowest > MAX_TESTED_BIT_S and stats.offered is None:
+            reason = f"a limit of {format_bit_rate(lowest)} is too high to be measured here"
             return Match(None, reason, reason, is_out_of_reach=True)
         reason = "throughput was not measured"
         return Match(None, reason, reason, is_out_of_reach=stats.offered is not None)

@@ -98,6 +98,15 @@ def test_measured_throughput_matches_the_rate_limit(lab, monitor, rate, bits):
     assert other["offered_bit_s"] > 1.3 * bits
 
 
+def test_a_high_limit_is_exceeded_with_many_packets_per_system_call(lab, monitor):
+    narrows(lab, 1, "400mbit", 2_000_000)
+    found = monitor.ask("measure", pairs=[["n0", "n1"]], count=100, over=0.5, size=100, rate=400e6)
+    one = pair_figures(found, 0, 1)
+    assert one["offered_bit_s"] > 1.2 * 400e6
+    assert 0.7 * 400e6 < one["rate_bit_s"] < 1.1 * 400e6
+
+
+@pytest.mark.root
 def test_rate_probe_sends_faster_to_compensate_for_loss(lab, monitor):
     loses(lab, 0, 1, 0.5)
     one = pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=200, over=0.5, rate=2e6), 0, 1)

@@ -111,6 +111,46 @@ def test_short_phase_uses_fewer_packets_or_skips_the_measurement():
     assert requests({("n1", "n11"): LinkCondition(rate_bit_s=1e6)}, 0.5, one_host) == []
 
 
+def against_no_fault(room_s=float("inf"), pairs=1, host_of=one_host, **parts):
+    conditions = {("n1", f"n{i + 2}"): LinkCondition(**parts) for i in range(pairs)}
+    contrasts = {pair: (condition, LinkCondition()) for pair, condition in conditions.items()}
+    (one,) = requests(conditions, room_s, host_of, contrasts)
+    return one
+
+
+@pytest.mark.parametrize("part", ["loss", "duplicate", "corrupt"])
+@pytest.mark.parametrize("pairs", [1, 2, 16])
+def test_a_rare_impairment_gets_enough_small_packets_over_all_pairs(part, pairs):
+    one = against_no_fault(pairs=pairs, **{part: 0.001})
+    assert one.count * pairs == pytest.approx(25_000, abs=pairs)
+    assert one.over_s <= 3.2
+    assert one.size <= 500
+
+
+def test_a_dense_stream_stays_within_the_time_the_packet_rate_and_the_bandwidth():
+    assert against_no_fault(1.0, loss=0.001).count == 10_000
+    limited = against_no_fault(loss=0.001, rate_bit_s=10e6)
+    assert limited.count >= 25_000
+    assert limited.count * (limited.size + 48) * 8 / limited.over_s <= 5e6
+
+
+@pytest.mark.parametrize("loss", [0.3, 1e-6])
+def test_no_more_packets_are_sent_if_they_are_needless_or_hopeless(loss):
+    one = against_no_fault(loss=loss)
+    assert (one.count, one.size) == (PACKETS, None)
+
+
+def test_reordering_under_a_short_delay_gets_packets_that_can_overtake_each_other():
+    one = against_no_fault(delay_s=0.001, reorder=0.25)
+    assert one.over_s / one.count <= 0.001 / 4
+
+
+def test_a_high_limit_is_saturated_only_within_a_host_and_if_nothing_else_verifies_the_fault():
+    assert against_no_fault(rate_bit_s=1e9).rate == 1e9
+    assert against_no_fault(rate_bit_s=1e9, delay_s=0.01).rate is None
+    assert against_no_fault(rate_bit_s=1e9, host_of=str).rate is None
+
+
 def test_measurement_requests_are_grouped_by_host():
     conditions = {("n1", "n2"): SLOW, ("n3", "n4"): SLOW}
     planned = requests(conditions, 5.0, lambda n: "a" if n in ("n1", "n2") else "b")

@@ -81,6 +81,44 @@ def test_loss_is_unverified_with_too_few_packets():
     assert few.reason == "loss: 12 packets are too few for a measurement"
 
 
+def dense(lost=0, **counts):
+    return figures(sent=25_000, received=25_000 - lost, **counts)
+
+
+@pytest.mark.parametrize(
+    ("during", "after", "effective", "healed"),
+    [
+        (dense(25), dense(), True, True),
+        (dense(11), dense(), True, True),
+        (dense(40), dense(4), True, True),
+        (dense(), dense(), False, True),
+        (dense(1), dense(), False, True),  # one stray loss
+        (dense(10), dense(8), None, True),  # the network's own loss
+        (dense(25), dense(25), None, None),
+        (dense(25), figures(), None, None),
+        (figures(received=399), figures(), None, None),
+    ],
+)
+def test_rare_loss_must_exceed_the_loss_without_the_fault(during, after, effective, healed):
+    found, verdict = fault(shaped(during, after, loss=0.001))
+    assert (verdict.exit_code == 0, found.effective, found.healed) == (bool(effective), effective, healed)
+
+
+@pytest.mark.parametrize(("part", "count"), [("duplicate", "duplicated"), ("corrupt", "corrupted")])
+def test_rare_duplication_and_corruption_are_verified(part, count):
+    assert fault(shaped(dense(**{count: 22}), dense(), **{part: 0.001}))[1].exit_code == 0
+    assert fault(shaped(dense(), dense(), **{part: 0.001}))[0].effective is False
+
+
+def test_a_sparser_stream_is_no_control_for_reordering():
+    journal = shaped(dense(reordered=25, median=0.0502), figures(), delay_s=0.05, reorder=0.001)
+    for since in (24.0, 26.0):
+        journal.add(
+            "links_check", since, trial=None, pairs={PAIR: dense()}, over=60.0, to=since, **{"from": 24.0}
+        )
+    assert fault(journal)[0].effective is None
+
+
 def test_packet_counts_of_pairs_with_the_same_link_condition_are_pooled():
     journal = shaped(None, loss=0.01)
     check(

@@ -14,20 +14,22 @@ has the port, they go to it with a wrong checksum, so that its program does not 
 Local overload is not attributed to the network: a buffer overflow sets ``doubt``, delays read during a stall
 are discarded, and the send lag is reported.
 
-The request sends ``count`` packets per pair within ``over`` seconds. With ``rate``, the first ``trains``
-pairs (by default all) also get a packet train. The reply's ``pairs`` maps ``"a b"`` to its figures, with
-rates at the IP level. ``reordered`` counts the packets that arrived before one sent earlier. If
+The request sends ``count`` packets of ``size`` bytes per pair within ``over`` seconds. With ``rate``, the
+first ``trains`` pairs (by default all) also get a packet train. The reply's ``pairs`` maps ``"a b"`` to its
+figures, with rates at the IP level. ``reordered`` counts the packets that arrived before one sent earlier. If
 ``counts_valid`` is true, a ``doubt`` invalidates only the timing.
 """
 
 from __future__ import annotations
 
+import contextlib
 import errno
+import math
 import random
 import select
 import socket
 import struct
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
 from time import monotonic
@@ -43,7 +45,7 @@ from faults.agent.worker.node_registry import WatchedNodes
 
 WAIT_S = 1.0
 MAX_PAIRS = 64
-MAX_COUNT = 20_000
+MAX_COUNT = 100_000
 _DEFAULT_PAYLOAD_BYTES = 1000  # bytes; large, so that corruption usually hits the payload
 _HEADER_BYTES = {socket.AF_INET: 28, socket.AF_INET6: 48}
 _BUFFER = 4 << 20
@@ -57,7 +59,11 @@ _TRAIN_S = (0.75, 3.0)
 _TRAIN_PACKETS = 40
 _SILENT_S = 0.25  # idle time after which a train is considered complete
 _MAX_TOTAL_BIT_S = 60e6  # total bit/s of concurrent trains
-_MAX_TRAIN_BIT_S = 300e6  # maximum bit/s of one train
+_MAX_TRAIN_BIT_S = 300e6  # maximum bit/s of one train, unless it is sent in bulk
+_BULK_BIT_S = 50e6  # above this limit, a train within a host is sent and read many packets at a time
+_BULK_PACKETS, _BULK_PAYLOAD_BYTES = 52, 1200  # together below 64 kB
+_UDP_SEGMENT, _UDP_GRO = 103, 104
+_OWED_PACKETS, _OVERTIME_S = 400, 0.05  # a stream that is late by this time ends, once it has sent so many
 _SO_SNDBUFFORCE, _SO_RCVBUFFORCE = 32, 33
 _BURST_PAUSE_S = 0.002
 _STALL_MARGIN_S = 0.005  # delays read this soon after a stall are discarded too
@@ -84,6 +90,7 @@ class MeasurementRequest:
     trains: int | None = None
     """The number of pairs, counted from the first, whose bandwidth is tested. None stands for all."""
     port: Port | None = None
+    size: int = _DEFAULT_PAYLOAD_BYTES
 
     @classmethod
     def read(cls, fields: Mapping[str, Any]) -> MeasurementRequest:
@@ -100,6 +107,7 @@ class MeasurementRequest:
             mark=int(fields.get("mark") or 0),
             trains=None if fields.get("trains") is None else int(fields["trains"]),
             port=None if fields.get("port") is None else read_port_references([fields["port"]])[0],
+            size=min(max(int(fields.get("size") or _DEFAULT_PAYLOAD_BYTES), LEAST), _DEFAULT_PAYLOAD_BYTES),
         )
         if not 1 <= len(pairs) <= MAX_PAIRS:
             raise Refused(f"measure: between 1 and {MAX_PAIRS} pairs can be measured at once")
@@ -178,7 +186,8 @@ class _Measurement:
             name: number_of(nodes.ports_of(name), request.port) for name in self.names if request.port
         }
         self._overhead = _HEADER_BYTES[socket.AF_INET]  # IP and UDP headers; raised if a node uses IPv6
-        self._stream_payload_bytes = _DEFAULT_PAYLOAD_BYTES
+        self._stream_payload_bytes = request.size
+        self._is_bulk = False
         try:
             for name in sorted(self.names - self._remote):
                 self._socks[name] = self._open(nodes, name)
@@ -247,6 +256,8 @@ class _Measurement:
         yield from self._wait_for_packets(last_sent_at + self._request.wait_s, self._all_arrived)
         self._stream_drops = self._drops()
         if self._request.rate is not None:
+            if self._request.rate > _BULK_BIT_S and not self._remote and not self._request.port:
+                self._enable_bulk()
             for batch in self._batches(self._request.rate):
                 yield from self._send_trains(batch, self._request.rate)
                 last_sent_at = monotonic()
@@ -268,37 +279,33 @@ class _Measurement:
         """
         count, duration_s = self._limit_stream()
         start = monotonic() + 0.002  # the first slot begins in 2 ms
-        schedule = self._stream_schedule(start, duration_s, count)
-        wake_at, position = start, 0
-        while position < len(schedule):
-            yield wake_at
-            self._record_stall(wake_at)
-            slice_end = monotonic() + SLICE_S
-            while position < len(schedule):
-                due, index, number = schedule[position]
-                now = monotonic()
-                if now < due:
-                    break
-                self._send_lags.append(now - due)
-                self._send(self._flows[index], number)
-                position += 1
-                if now > slice_end:
-                    break
-            if position < len(schedule):
-                next_due, _, _ = schedule[position]
-                wake_at = min(next_due, monotonic() + _TICK_S)
+        slice_end = 0.0
+        for due, index, number in self._stream_schedule(start, duration_s, count):
+            while (now := monotonic()) < due or now > slice_end:
+                wake_at = min(max(due, now), now + _TICK_S)
+                yield wake_at
+                self._record_stall(wake_at)
+                slice_end = monotonic() + SLICE_S
+            if number >= _OWED_PACKETS and now > start + duration_s + _OVERTIME_S:
+                return  # a measurement that outlasts its fault would not count
+            self._send_lags.append(now - due)
+            self._send(self._flows[index], number)
+            self._drain(self._flows[index].b)  # or the rest of a burst would count as delay
 
-    def _stream_schedule(self, start: float, duration_s: float, count: int) -> list[tuple[float, int, int]]:
-        """Return (due time, flow index, sequence number) for ``count`` packets per flow, in order of time.
+    def _stream_schedule(
+        self, start: float, duration_s: float, count: int
+    ) -> Iterator[tuple[float, int, int]]:
+        """Yield (due time, flow index, sequence number) for ``count`` packets per flow, in order of time.
 
         The duration is divided into ``count`` equal slots, and a packet is due at a random time in its slot.
         """
-        return sorted(
-            (start + duration_s * (number + random.random()) / count, flow.index, number)
-            for flow in self._flows
-            if flow.a not in self._remote
-            for number in range(0, count, 4 if self._is_return(flow) else 1)
-        )
+        own = [flow for flow in self._flows if flow.a not in self._remote]
+        forward = [flow for flow in own if not self._is_return(flow)]
+        for number in range(count):
+            yield from sorted(
+                (start + duration_s * (number + random.random()) / count, flow.index, number)
+                for flow in (forward if number % 4 else own)
+            )
 
     def _is_return(self, flow: Flow) -> bool:
         """Return whether a flow only completes a round trip. It then has few and small packets."""
@@ -314,7 +321,7 @@ class _Measurement:
         if rate is not None:
             budget_bytes = rate * _STREAM_FRACTION * duration_s / 8
             fitting_payload_bytes = budget_bytes / count - self._overhead
-            payload_bytes = min(_DEFAULT_PAYLOAD_BYTES, fitting_payload_bytes)
+            payload_bytes = min(self._request.size, fitting_payload_bytes)
             self._stream_payload_bytes = int(max(LEAST, payload_bytes))  # ``LEAST`` is the smallest payload
             fitting_count = int(budget_bytes / (self._stream_payload_bytes + self._overhead))
             count = max(1, min(count, fitting_count))
@@ -371,6 +378,19 @@ class _Measurement:
 
     # -- trains
 
+    def _enable_bulk(self) -> None:
+        """Let one system call carry ``_BULK_PACKETS`` packets (GSO and GRO), if the kernel can."""
+        with contextlib.suppress(OSError):
+            for sock in self._socks.values():
+                sock.setsockopt(socket.IPPROTO_UDP, _UDP_GRO, 1)
+                sock.setsockopt(socket.IPPROTO_UDP, _UDP_SEGMENT, _BULK_PAYLOAD_BYTES)
+                # Segmentation needs checksums.
+                if sock.family == socket.AF_INET6:
+                    sock.setsockopt(socket.IPPROTO_UDP, _NO_CHECK6[0], 0)
+                else:
+                    sock.setsockopt(socket.SOL_SOCKET, _NO_CHECK, 0)
+            self._is_bulk = True
+
     def _batches(self, rate: float) -> list[list[Flow]]:
         """Split the flows into batches whose trains together stay within ``_MAX_TOTAL_BIT_S``."""
         size = max(1, int(_MAX_TOTAL_BIT_S / (rate * _OVERLOAD_FACTOR)))
@@ -384,15 +404,19 @@ class _Measurement:
         """
         # An overlay network between hosts has a smaller MTU.
         payload_bytes = min(_train_size(rate), 1228 if self._remote else 1500) - self._overhead
-        packet_bits = 8 * (payload_bytes + self._overhead)
+        payload_bytes, per_call = (
+            (_BULK_PAYLOAD_BYTES, _BULK_PACKETS) if self._is_bulk else (payload_bytes, 1)
+        )
+        packet_bits = 8 * (payload_bytes + self._overhead) * per_call
         # The train lasts long enough for ``_TRAIN_PACKETS`` to pass at the limit, within fixed bounds.
         shortest_s, longest_s = _TRAIN_S
         duration_s = min(max(shortest_s, _TRAIN_PACKETS * packet_bits / rate), longest_s)
         flows = [flow for flow in flows if flow.a not in self._remote]
-        packets_per_s = _offered_bit_s([] if self._remote else flows, rate) / packet_bits
+        offered_bit_s = _offered_bit_s([] if self._remote else flows, rate)
+        packets_per_s = min(offered_bit_s, _MAX_TRAIN_BIT_S * per_call) / packet_bits
         # A train repeats one packet, whose sequence number and send time are unused.
         packets = {
-            flow.index: HEAD.pack(self._train_id, flow.index, 0, 0.0).ljust(payload_bytes, b"\0")
+            flow.index: HEAD.pack(self._train_id, flow.index, 0, 0.0).ljust(payload_bytes, b"\0") * per_call
             for flow in flows
         }
         sent_counts = dict.fromkeys(packets, 0)
@@ -426,6 +450,8 @@ class _Measurement:
             except OSError as error:
                 if error.errno == errno.EAGAIN:
                     return sent
+            if self._is_bulk:  # a few such packets can fill the receiver's buffer
+                self._drain(flow.b)
             if sent % 16 == 15 and monotonic() > slice_end:  # check the time slice every 16 packets
                 return sent + 1
         return max(count, 0)
@@ -440,7 +466,7 @@ class _Measurement:
         slice_end = monotonic() + SLICE_S
         while True:
             try:
-                data = sock.recv(2048)
+                data = sock.recv(65536 if self._is_bulk else 2048)
             except OSError:
                 return
             now = monotonic()
@@ -458,7 +484,8 @@ class _Measurement:
         if data[:8] == self._train_id:
             flow_index = int.from_bytes(data[8:12], "big")
             flow = self._flows[flow_index % len(self._flows)]  # a corrupted index may be out of range
-            flow.train.append((now, len(data) + self._overhead))
+            packets = math.ceil(len(data) / _BULK_PAYLOAD_BYTES) if self._is_bulk else 1
+            flow.train.append((now, len(data) + packets * self._overhead))
             return
         header = parse_header(data)
         if header is None:
@@ -504,8 +531,7 @@ def _offered_bit_s(flows: list[Flow], rate: float) -> float:
     """
     # Use the worst delivery ratio that the preceding low-rate stream measured among these flows.
     delivery_ratio = min((len(flow.received_copies) / max(1, flow.sent) for flow in flows), default=1.0)
-    offered_bit_s = _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
-    return min(offered_bit_s, _MAX_TRAIN_BIT_S)
+    return _OVERLOAD_FACTOR * rate / max(delivery_ratio, _MIN_DELIVERY_RATIO)
 
 
 def _train_size(rate: float) -> int:
