@@ -4,6 +4,7 @@ from random import Random
 
 import pytest
 
+from faults.agent.workload.evm.contract import STATUS, UNTESTED
 from runner.judge.judge import judge
 from runner.scenario import load
 from tests.builders.journals import Journal, World, chain
@@ -98,6 +99,20 @@ def test_fork_at_a_block_holds_and_is_named(run):
     run.executes(lambda _, height: height >= fork, lambda _, height: height >= fork)
     assert run.outcome() == ("held",)
     assert "new rules" in {one.check for one in run.verdict().not_checked}
+
+
+@pytest.mark.parametrize("until", [8, END])
+@pytest.mark.parametrize("failing", ["operation", "transaction"])
+def test_what_never_worked_is_listed_as_not_checked(failing, until):
+    run = Run(0)
+    if failing == "operation":
+        run.executes(lambda _, height: UNTESTED if height < until else 0)
+    else:
+        run.executes()
+        for height in (5, 9, 45, 47):
+            receipt = {"transaction": str(height), "block": "b", "particular": {}}
+            run._add("n1", height, "logs", {STATUS: str(int(height >= until))}, **receipt)
+    assert ("some operations" in {one.check for one in run.verdict().not_checked}) is (until == END)
 
 
 def test_gas_that_varies_with_every_block_holds(run):

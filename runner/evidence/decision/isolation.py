@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 def bridged_silences(view: Instant, node: str, fact: str) -> Spans:
     """Return the bridged silences that began without a quorum, each up to the deadline after the heal."""
-    memory, bridged = view.memory, []
+    memory, bridged = view.memory, list[Span]()
     cuts = memory.states.spans(node, State.NO_QUORUM)
     for start, end in (
         memory.visibility.interruptions(node, fact) if view.is_standard and view.missing else ()

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 
-from faults.agent.workload.evm.contract import GAS_USED, LOGS, STATUS, UNSUPPORTED
-from faults.agent.workload.evm.operations import DEPLOYMENT
+from faults.agent.workload.evm.contract import GAS_USED, LOGS, STATUS, UNSUPPORTED, UNTESTED
+from faults.agent.workload.evm.operations import DEPLOYMENT, REVERTING
 from runner.evidence.decision import duties
 from runner.evidence.decision.view import View
 from runner.evidence.findings.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
@@ -111,6 +111,8 @@ class SameExecution(Predicate):
         lacking = sorted({name for one in results for name in one} - supported)
         lacking += (f"the {suite}" for suite in unrun if suite in errors)
         reasons = [f"the chain does not support {', '.join(lacking)}"] if lacking else []
+        if failed := _always_failed(executions):
+            reasons.append(f"{', '.join(failed)} failed or ran out of gas under this chain's rules")
         if unseen := [suite for suite in unrun if suite not in errors]:
             reasons.append(f"no receipt was seen for {', '.join(unseen)}")
         if unread := [
@@ -118,6 +120,18 @@ class SameExecution(Predicate):
         ]:
             reasons.append(f"{names(unread)} answered no eth_call{_error(executions, 'eth_call')}")
         yield from (NotChecked("some operations", reason, "left_out") for reason in reasons)
+
+
+def _always_failed(executions: Executions) -> list[str]:
+    """Name the transactions and operations that never got far enough to test anything."""
+    has_worked: dict[str, bool] = {}
+    for series, variants in executions.variants.items():
+        for results in variants.values():
+            outcomes = {name: UNTESTED not in value for name, value in results.items()}
+            if series.is_receipt and series.suite != REVERTING:
+                outcomes[f"the transaction '{series.suite}'"] = results.get(STATUS) != "0"
+            has_worked |= {name: is_ok or has_worked.get(name, False) for name, is_ok in outcomes.items()}
+    return [name for name, is_ok in has_worked.items() if not is_ok]
 
 
 def _is_planned(one: Difference, executions: Executions, view: View) -> bool:

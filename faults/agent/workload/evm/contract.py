@@ -26,6 +26,9 @@ from faults.agent.workload.evm.operations import (
 
 STATUS, GAS_USED, LOGS, OVERHEAD = "status", "gas used", "logs", "an empty CALL"
 ALL_LOGS, UNSUPPORTED = "the list of logs", "unsupported"
+UNTESTED = "untested"
+"""Marks an operation that failed or ran out of gas before it could show what it should."""
+GAS_FOR_DATA = "gas for the parent chain"
 _VARIABLES = {name: 32 * n for n, name in enumerate(("salt", "operation", "output", "a", "b", "gas", "ok"))}
 _DISPATCHER = f"""
 if EQ(CALLER(), ADDRESS()):
@@ -84,7 +87,8 @@ def contract() -> Contract:
     creation = f"SSTORE({LIBRARY_SLOT}, CREATE(0, {len(runtime)}, {len(library)}))"
     deployment = _deployment(f"{CONSTRUCTOR}; {creation}", runtime, library)
     inputs = {
-        name: "0x" + "".join(f"{labels[names[one.code]]:04x}{one.gas // 1000:04x}" for one in suite.values())
+        name: "0x"
+        + "".join(f"{labels[names[one.code]]:04x}{one.allowance // 1000:04x}" for one in suite.values())
         for name, suite in _OPERATIONS.items()
     }
     return Contract("0x" + deployment.hex(), inputs | {CREATION: "0x" + assemble(_CREATED)[0].hex()})
@@ -126,10 +130,19 @@ def read_output(suite: str, output: str) -> Results:
     overhead, results = words[0] // 2, {}
     for n, (name, operation) in enumerate(operations.items()):
         (gas, ok), value = divmod(words[2 * n], 2), words[2 * n + 1]
-        outcome = "" if ok else f"{UNSUPPORTED}, " if operation.is_optional else "failed, "
-        cost = "all gas" if gas > operation.gas else f"{gas - overhead if n else gas} gas"
+        outcome = _outcome(operation, gas - overhead, is_ok=bool(ok))
+        cost = "all gas" if gas > operation.allowance else f"{gas - overhead if n else gas} gas"
         results[name] = f"{outcome}{value:#x}" + (f" for {cost}" if operation.is_metered else "")
     return results
+
+
+def _outcome(operation: Operation, gas: int, *, is_ok: bool) -> str:
+    if not is_ok:
+        is_meant = operation.ends == "fails"
+        return "failed, " if is_meant else f"{UNSUPPORTED if operation.is_optional else UNTESTED}, "
+    # A call that runs out of gas leaves its caller a 64th, which may be enough to return.
+    is_starved = operation.ends == "succeeds" and gas > operation.allowance * 31 // 32
+    return f"{UNTESTED}, " * is_starved
 
 
 def read_receipt(suite: str, to: str, receipt: Mapping[str, Any]) -> tuple[Results, Results]:
@@ -153,5 +166,8 @@ def read_receipt(suite: str, to: str, receipt: Mapping[str, Any]) -> tuple[Resul
     ]
     common = {STATUS: str(int(receipt["status"], 16)), LOGS: "; ".join(listed) or "none"}
     particular = {name: results.pop(name) for name in [*results] if _OPERATIONS[suite][name].is_contextual}
-    (particular or results)[GAS_USED] = str(int(receipt["gasUsed"], 16))
+    # Arbitrum includes a charge for the compressed transaction, which varies with its signature and the fees.
+    for_data = int(receipt.get("gasUsedForL1") or "0x0", 16)
+    (particular or results)[GAS_USED] = str(int(receipt["gasUsed"], 16) - for_data)
+    particular |= {GAS_FOR_DATA: str(for_data)} if for_data else {}
     return common | results, particular | {ALL_LOGS: f"{len(logs)} with the hash {digest(logs)}"}

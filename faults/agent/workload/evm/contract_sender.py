@@ -14,14 +14,23 @@ from typing import Any
 from faults.agent.workload.evm.accounts import Wait
 from faults.agent.workload.evm.contract import contract, input_of
 from faults.agent.workload.evm.fees import MIN_GAS, Fees, Market
-from faults.agent.workload.evm.operations import BLOB, CREATION, DEPLOYMENT, SET_CODE, SUITES, ZERO_BLOB_HASH
+from faults.agent.workload.evm.operations import (
+    BLOB,
+    CREATION,
+    DEPLOYMENT,
+    REVERTING,
+    SET_CODE,
+    SUITES,
+    ZERO_BLOB_HASH,
+)
 from faults.agent.workload.evm.rpc import Failure, Rpc, Steps, integer
 
 GAS_PER_S = 1_200_000
-"""The sum of all senders' gas limits. The transactions use about half of it."""
+"""The sum of all senders' ``Suite.gas``. The transactions use about two thirds of it."""
 _POLL_S, _RESEND_S = 0.25, 2.0
 _BATCH = 10
 _DEPLOYMENT_GAS = 1_700_000
+_SHORT_SUITE = "legacy transaction"
 _VALUE = 10
 """More wei than a suite pays out."""
 
@@ -70,6 +79,10 @@ class ContractSender:
                 yield from self._rpc.pause(_RESEND_S)
             yield from self._rpc.pause(max(_POLL_S, began + gas * self._turns / GAS_PER_S - monotonic()))
 
+    @property
+    def _block_gas(self) -> int:
+        return integer(self._market.block.get("gasLimit", "0x0"), "gasLimit")
+
     def _is_deployed(self) -> Steps[bool]:
         return len((yield from self._rpc.call("eth_getCode", self._contract, "latest")) or "") > 100
 
@@ -80,6 +93,7 @@ class ContractSender:
             if needed < 4 * MIN_GAS:
                 raise Failure(f"error: the node estimates only {needed} gas, so it executes no code")
             nonce, gas = (yield from self._next_nonce()), max(_DEPLOYMENT_GAS, needed * 9 // 8)
+            gas = min(gas, self._block_gas) if needed <= self._block_gas else gas
             signed = yield from self._send(nonce, {"to": None, "input": data}, self._fees(gas))
         except Failure as failure:
             self._note(DEPLOYMENT, failure)
@@ -95,8 +109,11 @@ class ContractSender:
         return nonce + max(0, waiting)
 
     def _send_batch(self) -> Steps[int]:
-        """Fill this sender's share of half a block, so that the base fee does not rise. Return the gas."""
-        room = integer(self._market.block.get("gasLimit", "0x0"), "gasLimit") // (2 * self._turns)
+        """Fill this sender's share of half a block, so that the base fee does not rise.
+
+        Return the batch's work in gas. Its limits may be much higher, to pay for state or a rollup's data.
+        """
+        room = self._block_gas // (2 * self._turns)
         first, gas, batch = (yield from self._next_nonce()), 0, dict[str, str]()
         for _ in range(_BATCH):
             suite = self._suites[0]
@@ -111,6 +128,7 @@ class ContractSender:
                 batch[suite] = yield from self._send_suite(suite, first + len(batch))
                 gas += self._gas[suite]
             except Failure as failure:
+                self._gas.pop(suite, None)  # a rollup rejects a limit that no longer pays for the data
                 self._note(suite, failure)
             finally:
                 self._suites.rotate(-1)
@@ -125,7 +143,7 @@ class ContractSender:
             for suite in [*batch][included + 1 :][:1]:
                 self._suites.rotate(-self._suites.index(suite))
             raise
-        return gas
+        return sum(SUITES[suite].gas for suite in batch)
 
     def _note(self, what: str, failure: Failure) -> None:
         if not (failure.is_rejection or failure.reason.startswith("status")):
@@ -135,9 +153,7 @@ class ContractSender:
     def _send_suite(self, suite: str, nonce: int) -> Steps[str]:
         kind, data = SUITES[suite].type, input_of(suite, self._prefix, f"{self._name} {nonce}")
         to = {} if suite == CREATION else {"to": self._contract}
-        if suite not in self._gas:
-            call = {"from": self._address, "data": data, "value": hex(_VALUE), **to}
-            self._gas[suite] = yield from self._rpc.gas_limit(call, SUITES[suite].gas)
+        yield from self._update_gas(suite, to)
         fields: dict[str, Any] = {
             "to": None,
             **to,
@@ -156,6 +172,27 @@ class ContractSender:
                 if not failure.is_rejection:
                     raise
         return (yield from self._send(nonce, fields, fees))
+
+    def _update_gas(self, suite: str, to: dict[str, str]) -> Steps[None]:
+        """Estimate a suite's gas limit, unless a call shows that the last one is still enough."""
+        # With all the gas that it asks for, the transaction that is meant to revert would succeed.
+        data = input_of(_SHORT_SUITE if suite == REVERTING else suite, self._prefix, "never sent")
+        call, known = {"from": self._address, "data": data, "value": hex(_VALUE), **to}, self._gas.get(suite)
+        if known:
+            try:
+                yield from self._rpc.call("eth_call", call | {"gas": hex(known)}, "latest")
+            except Failure as failure:
+                if not failure.is_rejection:
+                    raise
+            else:
+                return
+        gas = yield from self._rpc.gas_limit(call, SUITES[suite].limit)
+        if SUITES[suite].type:  # the estimate lacks its lists, and the account that a delegation creates
+            transfer = {"from": self._address, "to": (yield from self._sign("never funded")), "value": "0x1"}
+            gas += yield from self._rpc.gas_limit(transfer, MIN_GAS)
+        if known and gas > known:  # a fork may have repriced what no call shows
+            self._gas.clear()
+        self._gas[suite] = gas
 
     def _fees(self, gas: int, kind: int | None = None) -> Fees:
         price, tip, _ = self._market.fees

@@ -27,6 +27,8 @@ _MAX_BACKLOG = 64
 """The most blocks, and receipts, that are read to catch up."""
 _RECEIPT_WAIT_S = 10.0
 """A node may index a block's transactions some time after it has the block."""
+_CALL_GAS = 8_000_000
+"""Since Amsterdam, a limit above 2**24 pays for state unseen, so results would depend on a node's default."""
 _MALFORMED = (AttributeError, LookupError, TypeError, ValueError)
 
 Json = Mapping[str, Any]
@@ -140,7 +142,8 @@ class ExecutionReader:
             self._record(results, fields)
 
     def _call(self, suite: str, contract: str, block: Json) -> Steps[tuple[Results, dict[str, Any]] | None]:
-        call = {"to": contract, "data": input_of(suite, self._prefix, "never sent")}
+        gas = min(_CALL_GAS, int(block.get("gasLimit") or "0x0", 16) or _CALL_GAS)
+        call = {"to": contract, "data": input_of(suite, self._prefix, "never sent"), "gas": hex(gas)}
         since = monotonic()
         try:
             results = read_output(suite, (yield from self._rpc.call("eth_call", call, block["number"])))

@@ -8,7 +8,7 @@ Simple operations come before those that use them, because a difference is named
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from faults.agent.workload.evm.assembler import assemble
 
@@ -23,17 +23,35 @@ class Operation(NamedTuple):
     is_metered: bool = True
     is_contextual: bool = False
     """Whether it reads its block or transaction, so that only receipts of one transaction are comparable."""
+    ends: Literal["succeeds", "burns", "fails"] = "succeeds"
+    """How it ends if it tests what it should. One that ``burns`` succeeds, but may use nearly all its gas."""
+    state_gas: int = 0
+    """What it may use in addition, because some chains charge much more for new state."""
+
+    @property
+    def allowance(self) -> int:
+        """The gas of its call."""
+        return self.gas + self.state_gas
 
 
 class Suite(NamedTuple):
-    """A kind of transaction. ``gas`` is its limit, unless the node estimates more."""
+    """A kind of transaction. ``gas`` is what it needs at most without ``state_gas``."""
 
     gas: int
     operations: Mapping[str, Operation | str]
     type: int | None = None
     """Its EIP-2718 type. Default: that of the workload's writes."""
 
+    @property
+    def limit(self) -> int:
+        """Its gas limit, unless the node estimates more."""
+        own = [one for one in self.operations.values() if isinstance(one, Operation)]
+        burnt = sum(one.state_gas for one in own if one.ends == "burns")
+        return self.gas + burnt + max((one.state_gas for one in own if one.ends != "burns"), default=0)
 
+
+_NEW_SLOT, _NEW_ACCOUNT = 100_000, 190_000
+"""The state gas of EIP-8037 (Amsterdam), rounded up."""
 SALT = "CALLDATALOAD(0)"
 """A word that no other transaction has, which serves as an unused slot or address."""
 ZERO_BLOB_HASH = 0x010657F37554C781402A22917DEE2F75DEF7AB966D7B770905398EBA3C444014
@@ -60,13 +78,22 @@ def _optional(code: str) -> Operation:
 
 
 def _failing(code: str, gas: int = 3_000) -> Operation:
-    return Operation(code, gas)
+    return Operation(code, gas, ends="fails")
+
+
+def _creating(code: str, accounts: int = 1) -> Operation:
+    return Operation(code, state_gas=accounts * _NEW_ACCOUNT)
+
+
+def _burning(code: str) -> Operation:
+    return Operation(code, 36_000, ends="burns", state_gas=_NEW_ACCOUNT)
 
 
 def _on_operands(name: str) -> Operation:
     third = ", MLOAD(ADD(256, MOD(ADD(a, b), 448)))" if name in ("ADDMOD", "MULMOD") else ""
     code = f"JUMP(all_pairs, of_{name}); label(of_{name}); JUMP(next_pair, {name}(MLOAD(a), MLOAD(b){third}))"
-    return Operation(code, 180_000 if name == "EXP" else 45_000, is_metered=False)
+    gas = 180_000 if name == "EXP" else 45_000
+    return Operation(code, gas, is_optional=name in _SHIFTS, is_metered=False)
 
 
 def _call(opcode: str, routine: str, value: int = 0, gas: int | str = 30_000) -> str:
@@ -81,7 +108,8 @@ def _create(source: str, opcode: str = "CREATE", value: int = 0) -> str:
 
 
 def _precompile(address: int, size: int, setup: str, gas: int = 20_000, *, valid: bool = True) -> Operation:
-    return Operation(f"{setup}JUMP(precompile, {address}, 0, 0, {size})", gas, is_optional=valid)
+    code = f"{setup}JUMP(precompile, {address}, 0, 0, {size})"
+    return Operation(code, gas, is_optional=valid, ends="succeeds" if valid else "fails")
 
 
 CONSTRUCTOR = "SSTORE(0, 8); SSTORE(1, 5); SSTORE(2, 5); SSTORE(3, 1); SSTORE(8, 77)"
@@ -141,7 +169,7 @@ label(delegates); {_call("DELEGATECALL", "context", gas=9_000)}; JUMP(done)
 label(stores); SSTORE(1, 5); JUMP(done)
 label(stores_deeper); {_call("CALL", "stores", gas=6_000)}; JUMP(done)
 label(logs); LOG0(0, 1); JUMP(done)
-label(pays); JUMP(done, CALL(0, 4, 1, 0, 0, 0, 0))
+label(pays); JUMP(done, CALL(0, ADDRESS(), 1, 0, 0, 0, 0))
 label(creates); CREATE(0, 0, 0); JUMP(done, 2)
 label(reverts); SSTORE(1, 0); LOG1(0, 1, 9); MSTORE(0, 42); REVERT(0, 32)
 label(reverts_transient); TSTORE(2, 9); REVERT(0, 0)
@@ -193,12 +221,16 @@ _MEMORY: dict[str, Operation | str] = {
 _STORAGE: dict[str, Operation | str] = {
     "SLOAD": "SLOAD(1); SLOAD(1)",
     "stored state": "ADD(SLOAD(SLOAD(0)), MUL(256, SLOAD(SUB(SLOAD(0), 1))))",
-    "SSTORE to a new slot": f"SSTORE({SALT}, 7); SSTORE(NOT({SALT}), 8); SLOAD({SALT})",
+    "SSTORE to a new slot": Operation(
+        f"SSTORE({SALT}, 7); SSTORE(NOT({SALT}), 8); SLOAD({SALT})", state_gas=2 * _NEW_SLOT
+    ),
     "SSTORE of a change": "SSTORE(3, ADD(SLOAD(3), 1))",
     "SSTORE without a change": "SSTORE(1, 5)",
-    "SSTORE that clears": "SSTORE(SLOAD(0), 0); SSTORE(0, ADD(SLOAD(0), 1)); SSTORE(SLOAD(0), 77)",
+    "SSTORE that clears": Operation(
+        "SSTORE(SLOAD(0), 0); SSTORE(0, ADD(SLOAD(0), 1)); SSTORE(SLOAD(0), 77)", state_gas=_NEW_SLOT
+    ),
     "SSTORE that restores": "SSTORE(1, 6); SSTORE(1, 0); SSTORE(1, 5); SSTORE(2, 6); SSTORE(2, 5)",
-    "SSTORE that sets and clears": "SSTORE(4, 1); SSTORE(4, 0)",
+    "SSTORE that sets and clears": Operation("SSTORE(4, 1); SSTORE(4, 0)", state_gas=_NEW_SLOT),
     "SSTORE within the stipend": _failing("SSTORE(1, 5)", 2_000),
     "TLOAD": _optional("TLOAD(1)"),
     "TSTORE": _optional("TSTORE(1, 7); TLOAD(1)"),
@@ -211,7 +243,9 @@ _CALLS: dict[str, Operation | str] = {
     "CALL with all gas": _call("CALL", "context", gas="NOT(0)"),
     **{f"{name} with value": _call(name, "context", 1) for name in ("CALL", "CALLCODE")},
     "DELEGATECALL with value": _call("CALL", "delegates", 1),
-    "CALL to a new account": f"CALL(0, {SALT}, 1, 0, 0, 0, 0); ADD(BALANCE({SALT}), EXTCODEHASH({SALT}))",
+    "CALL to a new account": _creating(
+        f"CALL(0, {SALT}, 1, 0, 0, 0, 0); ADD(BALANCE({SALT}), EXTCODEHASH({SALT}))"
+    ),
     "CALL beyond the balance": f"{_call('CALL', 'context')}; {_call('CALL', 'context', 2**99)}; "
     "ADD(RETURNDATASIZE())",
     "RETURNDATACOPY": f"{_call('CALL', 'context')}; RETURNDATACOPY(96, 1, 31); MLOAD(96)",
@@ -219,7 +253,9 @@ _CALLS: dict[str, Operation | str] = {
 }
 _IN_LIBRARY = {
     f"{name} under {kind}": Operation(
-        f"JUMP(library_{kind}, {_LIBRARY_LABELS[name]})", 40_000 if name == "CREATE" else 12_000
+        f"JUMP(library_{kind}, {_LIBRARY_LABELS[name]})",
+        40_000 if name == "CREATE" else 12_000,
+        state_gas={"CREATE": _NEW_ACCOUNT, "SSTORE": 12_000}.get(name, 0),
     )
     for kind, further in (
         ("CALL", ("DELEGATECALL", "TLOAD")),
@@ -230,17 +266,17 @@ _IN_LIBRARY = {
 }
 _FAILURES: dict[str, Operation | str] = {
     "REVERT": f"{_call('CALL', 'reverts')}; ADD(MUL(256, SLOAD(1)))",
-    "REVERT of TSTORE": _failing(f"{_call('CALL', 'reverts_transient')}; TLOAD(2)"),
+    "REVERT of TSTORE": _optional(f"{_call('CALL', 'reverts_transient')}; TLOAD(2)"),
     **{
         f"STATICCALL that {name.replace('_', ' ')}": _call("STATICCALL", name, gas=gas)
         for name, gas in (
             ("stores", 6_000),
             ("stores_deeper", 9_000),
             ("logs", 1_000),
-            ("pays", 36_000),
-            ("creates", 34_000),
+            ("pays", 14_000),
         )
     },
+    "STATICCALL that creates": _burning(_call("STATICCALL", "creates", gas=34_000 + _NEW_ACCOUNT)),
     "out of gas": _failing("MLOAD(0xFFFFFFFF)"),
     "offset beyond 64 bits": _failing(f"MLOAD({2**64})"),
     "JUMP into data": _failing("JUMP(ADD(before_data, 2)); label(before_data); 0x5B"),
@@ -250,24 +286,32 @@ _FAILURES: dict[str, Operation | str] = {
     "RETURNDATACOPY beyond the data": _failing("RETURNDATACOPY(0, 0, 1)"),
 }
 _CREATION: dict[str, Operation | str] = {
-    "CREATE": f"{_create(_CHILD)}; ADD(RETURNDATASIZE(), EXTCODESIZE())",
+    "CREATE": _creating(f"{_create(_CHILD)}; ADD(RETURNDATASIZE(), EXTCODESIZE())"),
     "CREATE2": Operation(
         f"{_create('STOP()', 'CREATE2')}; "
         f"{_words('ADDRESS()', SALT, 'KECCAK256(99, 1)')}MSTORE8(11, 255); "
         f"EQ(AND(KECCAK256(11, 85), {2**160 - 1}))",
         is_optional=True,
+        state_gas=_NEW_ACCOUNT,
     ),
-    "CREATE2 at a used address": _failing(f"{_create('STOP()', 'CREATE2')}; ISZERO()", 36_000),
-    "CREATE by a new contract": f"{_create(_FACTORY)}; "
-    # The address is the hash of the RLP list of the creator and its nonce, which begins at 1.
-    "RETURNDATACOPY(0, 0, 64); MLOAD(32); MSTORE8(10, 0xD6); MSTORE8(11, 0x94); MSTORE8(32, 1); "
-    f"EQ(AND(KECCAK256(10, 23), {2**160 - 1}))",
-    "CREATE of 0xEF": _failing(f"{_create('MSTORE8(0, 0xEF); RETURN(0, 1)')}; ISZERO()", 36_000),
-    "CREATE without gas for the code": _failing(f"{_create('RETURN(0, 99)')}; ISZERO()", 36_000),
-    "SELFDESTRUCT": f"{_create('SELFDESTRUCT(NOT(ADDRESS()))', value=2)}; "
-    "ADD(MUL(256, BALANCE(DUP2())), BALANCE(NOT(DUP1())))",
-    "SELFDESTRUCT in a call": f"{_create(_CHILD)}; CALL(9000, DUP6(), 0, 0, 0, 0, 0); "
-    "ADD(EXTCODESIZE(DUP2()))",
+    "CREATE2 at a used address": _burning(f"{_create('STOP()', 'CREATE2')}; ISZERO()"),
+    "CREATE by a new contract": _creating(
+        f"{_create(_FACTORY)}; "
+        # The address is the hash of the RLP list of the creator and its nonce, which begins at 1.
+        "RETURNDATACOPY(0, 0, 64); MLOAD(32); MSTORE8(10, 0xD6); MSTORE8(11, 0x94); MSTORE8(32, 1); "
+        f"EQ(AND(KECCAK256(10, 23), {2**160 - 1}))",
+        accounts=2,
+    ),
+    "CREATE of 0xEF": _burning(f"{_create('MSTORE8(0, 0xEF); RETURN(0, 1)')}; ISZERO()"),
+    "CREATE without gas for the code": _burning(f"{_create('RETURN(0, 1999)')}; ISZERO()"),
+    "SELFDESTRUCT": _creating(
+        f"{_create('SELFDESTRUCT(NOT(ADDRESS()))', value=2)}; "
+        "ADD(MUL(256, BALANCE(DUP2())), BALANCE(NOT(DUP1())))",
+        accounts=2,
+    ),
+    "SELFDESTRUCT in a call": _creating(
+        f"{_create(_CHILD)}; CALL(9000, DUP6(), 0, 0, 0, 0, 0); ADD(EXTCODESIZE(DUP2()))"
+    ),
 }
 _PRECOMPILES: dict[str, Operation | str] = {
     "ECRECOVER": _precompile(1, 128, _words(7, 27, _SECP256K1_X, 9)),
@@ -311,7 +355,7 @@ _ENVIRONMENT = {
 }
 _OF_TYPES: dict[str, Operation | str] = {
     "SLOAD of a listed slot": "SLOAD(1)",
-    "BLOBHASH of a blob": _failing("BLOBHASH(0)"),
+    "BLOBHASH of a blob": _optional("BLOBHASH(0)"),
 }
 
 DEPLOYMENT, CREATION, REVERTING = "deployment", "creation transaction", "reverted transaction"
@@ -336,7 +380,14 @@ SUITES: Mapping[str, Suite] = {
     "storage and refunds": Suite(330_000, _STORAGE),
     "logic": Suite(650_000, {f"{name} at the edges": _on_operands(name) for name in (*_LOGIC, *_SHIFTS)}),
     "dynamic-fee transaction": Suite(160_000, _OF_TYPES, 2),
-    "refund cap": Suite(180_000, {"SSTORE with a capped refund": "SSTORE(4, 1); SSTORE(4, 0); " * 3 + "0"}),
+    "refund cap": Suite(
+        180_000,
+        {
+            "SSTORE with a capped refund": Operation(
+                "SSTORE(4, 1); SSTORE(4, 0); " * 3 + "0", state_gas=_NEW_SLOT
+            )
+        },
+    ),
     "calls": Suite(280_000, _CALLS),
     "failures": Suite(330_000, _FAILURES),
     REVERTING: Suite(100_000, {"more gas than there is": Operation("0", 65_000_000)}),

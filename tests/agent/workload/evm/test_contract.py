@@ -43,10 +43,10 @@ class Machine:
         run = state.apply_transaction(transaction)
         return run, self.vm.finalize_gas_used(transaction, run)
 
-    def results(self, suite):
+    def results(self, suite, gas=0):
         data = contract.input_of(suite, PREFIX, str(next(_salts)))
         assert contract.suite_of(data, PREFIX) == suite
-        run, gas = self._apply(b"" if suite == CREATION else self.address, data, SUITES[suite].gas)
+        run, gas = self._apply(b"" if suite == CREATION else self.address, data, gas or SUITES[suite].limit)
         logs = [
             {"address": address.hex(), "topics": [*map(hex, topics)], "data": "0x" + data.hex()}
             for address, topics, data in run.get_log_entries()
@@ -70,16 +70,42 @@ def test_suite_fits_its_gas_and_repeats_its_results(suite, rules):
     assert machine(rules).results(suite) == usual(suite, rules)
 
 
-def unsupported(rules, suites):
-    return {
-        name for one in suites for name, text in usual(one, rules).items() if contract.UNSUPPORTED in text
+def unsupported(rules, suites, mark=contract.UNSUPPORTED):
+    return {name for one in suites for name, text in usual(one, rules).items() if mark in text}
+
+
+def test_only_what_needs_a_missing_opcode_is_untested():
+    suites = [one for one in SUITES if one not in SLOW]
+    assert not unsupported(PragueVM, suites, contract.UNTESTED)
+    assert unsupported(IstanbulVM, suites, contract.UNTESTED) == {
+        "TLOAD under CALL",
+        "TLOAD under DELEGATECALL",
     }
+
+
+@pytest.mark.parametrize(
+    ("suite", "operation"),
+    [("creation", "CREATE"), ("calls of another contract", "CREATE under DELEGATECALL")],
+)
+def test_an_operation_that_the_rules_make_too_dear_is_untested(monkeypatch, suite, operation):
+    with_opcode(monkeypatch, "CREATE", lambda run: run.consume_gas(10**6, "repriced"))
+    assert contract.UNTESTED in machine(PragueVM).results(suite, gas=5 * 10**6)[operation]
+
+
+def test_a_rollups_charge_for_data_is_compared_only_within_a_transaction():
+    receipts = [
+        {"status": "0x1", "logs": [], "gasUsed": hex(500 + n), "gasUsedForL1": hex(n)} for n in (16, 32)
+    ]
+    first, second = (contract.read_receipt("prices", "0x1", one) for one in receipts)
+    assert first[0] == second[0]
+    assert first[1] != second[1]
 
 
 @pytest.mark.full
 def test_what_the_rules_lack_is_unsupported():
     assert all(usual(suite)[contract.STATUS] == "1" for suite in SLOW)
-    assert unsupported(PragueVM, SUITES) == {"CLZ", "P256VERIFY"}
+    assert not unsupported(PragueVM, SLOW, contract.UNTESTED)
+    assert unsupported(PragueVM, SUITES) == {"CLZ", "CLZ at the edges", "P256VERIFY"}
     assert unsupported(IstanbulVM, ["opcodes"]) == {"PUSH0", "BASEFEE", "BLOBHASH", "BLOBBASEFEE", "MCOPY"}
 
 

@@ -7,7 +7,7 @@ import pytest
 
 from faults.agent.workload.evm.contract import CALLABLE, suite_of
 from faults.agent.workload.evm.execution_reader import ExecutionReader
-from faults.agent.workload.evm.operations import DEPLOYMENT, SUITES
+from faults.agent.workload.evm.operations import DEPLOYMENT, REVERTING, SET_CODE, SUITES
 from faults.agent.workload.evm.rpc import Rpc
 from faults.agent.workload.outcomes import ACKED
 from tests.agent.workload.evm.world import decode
@@ -84,6 +84,53 @@ def test_chain_that_executes_no_code_gets_only_writes(world):
     assert world.kinds(start(world, chain, 2)) == {ACKED}
     assert rejected(world) == {DEPLOYMENT}
     assert all(tx.data is not None for tx in chain.received)
+
+
+class PricedChain(ContractChain):
+    """A call needs what its largest operation asks for, and ``surcharge``. Estimates have no upper limit."""
+
+    surcharge = 0
+
+    def needed(self, data):
+        asked = (1000 * int(data[at + 4 : at + 8], 16) for at in range(2, len(data) - 64, 8))
+        return 25_000 + max(asked, default=0) + self.surcharge
+
+    def eth_estimateGas(self, call):
+        is_suite = "to" in call and suite_of(call.get("data", ""), "st")
+        return hex(self.needed(call["data"])) if is_suite else super().eth_estimateGas(call)
+
+    def eth_call(self, call, tag):
+        if "to" in call and int(call["gas"], 16) < self.needed(call["data"]):
+            raise ValueError("execution reverted")
+        return "0x"
+
+    def failed(self, since=0):
+        calls = [tx for block in self.blocks[since:] for tx in block if suite_of(tx.input, "st")]
+        calls = [tx for tx in calls if tx.to != "@None"]
+        assert len({suite_of(tx.input, "st") for tx in calls}) == len(SUITES) - 2
+        return {suite_of(tx.input, "st") for tx in calls if tx.gas < self.needed(tx.input)}
+
+
+@pytest.mark.parametrize("surcharge", [0, 3_000_000])
+def test_only_the_reverting_transaction_lacks_gas_and_high_limits_starve_no_suite(world, surcharge):
+    chain = PricedChain()
+    chain.surcharge = surcharge
+    start(world, chain, 15)
+    assert chain.failed() == {REVERTING}
+
+
+def test_limits_follow_a_fork(world):
+    start(world, chain := PricedChain())
+    chain.surcharge, fork = 500_000, len(chain.blocks)
+    world.run(10)
+    assert chain.failed(since=fork + 2) == {REVERTING}
+
+
+def test_a_delegation_pays_for_a_new_account(world):
+    chain = ContractChain()
+    chain.funding_gas = 500_000
+    start(world, chain)
+    assert min(tx.gas for tx in chain.received if tx.type == SET_CODE) > 500_000
 
 
 def test_lost_contract_is_deployed_again(world):
