@@ -20,13 +20,11 @@ observe:
       # Protobuf JSON omits zero values: a member that knows no leader sends no 'leader'.
       leader: (leader || '0') == header.member_id
       leader_id: leader
+      has_leader: header.member_id && (((leader || '0') != '0' && `1`) || `0`)
       learner: (isLearner || `false`) == (header.member_id != '')  # unknown in an error response
       height: header.revision
       applied: raftAppliedIndex
       term: raftTerm
-  - prometheus: /metrics
-    ports: {client: 2379}
-    facts: {has_leader: etcd_server_has_leader}
 # Values are read only from the workload's keys, because other keys may hold secrets. 'AA==' is the lowest key, and as
 # 'range_end' the highest. A header has the current revision and term; the call 'get' compares its fields.
 calls:
@@ -176,3 +174,4 @@ calls:
   /version: {http: /version}
   /health: {http: /health}
   /readyz: {http: /readyz}
+  /metrics: {prometheus: /metrics}
