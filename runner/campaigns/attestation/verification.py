@@ -8,8 +8,12 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Collection, Iterable, Iterator, Mapping
+import signal
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass
+from functools import partial
+from multiprocessing import get_context
 from pathlib import Path
 from typing import Any, Literal
 
@@ -32,6 +36,8 @@ from runner.records.blind_spots import covered
 from runner.records.journal import JournalError, Reader
 from runner.records.verdict import Verdict, VerdictError
 
+MAX_WORKERS = 8
+"""Each may need the memory of a whole judgement."""
 _RESULTS = (*RUN_FILES, "inputs.json", "report.html", "junit.xml", "picture.svg", "chaostoolkit-journal.json")
 """The files that Seatrial writes directly into a run's folder."""
 
@@ -101,6 +107,7 @@ def verify_results(
     Another version of Seatrial judged by other rules. For its runs, a difference is only appended to
     ``notes``, unless it is serious: the run is now violated, or cannot be judged.
     """
+    prefixes = {}
     for run in found.runs:
         prefix = "" if run == "." else f"{run}/"
         journal_path, scenario_path, verdict_path = (
@@ -108,9 +115,11 @@ def verify_results(
         )
         # A file that is missing or unreadable has no hash.
         is_readable = all(map(found.files.get, (journal_path, scenario_path, verdict_path)))
-        if not is_readable or {journal_path, scenario_path} & set(changed):
-            continue
-        difference, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
+        if is_readable and not {journal_path, scenario_path} & set(changed):
+            prefixes[run] = prefix
+    differences = _verdict_differences([found.path / run for run in prefixes], allow_exec=allow_exec)
+    for (run, prefix), (difference, is_serious) in zip(prefixes.items(), differences, strict=True):
+        verdict_path = f"{prefix}verdict.json"
         if not difference:
             continue
         if is_serious or (
@@ -146,6 +155,20 @@ def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list
 def _run_of(name: str) -> str:
     """Return the ``trials/RUN`` folder that contains a gate's file, or "" if there is none."""
     return "/".join(name.split("/")[:2]) if name.startswith(f"{gates.TRIALS}/") else ""
+
+
+def _verdict_differences(runs: Sequence[Path], *, allow_exec: bool) -> list[tuple[str, bool]]:
+    """Judge the runs on all CPUs. The first is judged here, so that the workers inherit what it loaded."""
+    compare = partial(_verdict_difference, allow_exec=allow_exec)
+    first = [*map(compare, runs[:1])]
+    workers = min(len(runs) - 1, os.process_cpu_count() or 1, MAX_WORKERS)
+    if workers < 2:
+        return [*first, *map(compare, runs[1:])]
+    pool = ProcessPoolExecutor(workers, get_context("fork"), signal.signal, (signal.SIGINT, signal.SIG_IGN))
+    try:
+        return [*first, *pool.map(compare, runs[1:])]
+    finally:
+        pool.kill_workers()
 
 
 def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
