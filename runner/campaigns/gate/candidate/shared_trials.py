@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import replace
 from typing import Any
 
@@ -25,7 +25,8 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
     """Return a series with the faults of both in turn; None if more than their faults differs.
 
     So a waiver or an expectation of one scenario never reaches the faults of the other. Their networks must
-    declare the same waivers. Those never keep two series apart, so a resume may change them.
+    declare the same waivers. Those never keep two series apart, so a resume may change them. The first
+    scenario's upgrade serves both, and may roll.
     """
     one, other = scenarios[first.name], scenarios[second.name]
     if _conditions(one) != _conditions(other) or first.times != second.times or one.explicit:
@@ -33,10 +34,13 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
     if any(step.measure for step in (*one.timeline, *other.timeline)):
         return None  # a period must have the history that its own scenario gives it
     upgrades = len(_upgrades(other))
+    if _rolls(other) > _rolls(one):
+        return None  # that roll may be the scenario's subject
     faults = [dict(step) for step in other.resolved["timeline"][upgrades:]]
     if faults and str(faults[0].get("at"))[0].isdigit():
         del faults[0]["at"]  # the chain has grown during the earlier faults
-    if not faults or any("at" in step or "when" in step or UPGRADE in step for step in faults):
+    own = {step.get("name") for step in faults}
+    if not faults or any("when" in step or UPGRADE in step or not _follows(step, own) for step in faults):
         return None
     sets = {"limits.lose_quorum": "true"} if other.limits.lose_quorum else {}
     if _waivers(one) != _waivers(other):  # each has extended them to its own steps
@@ -51,6 +55,11 @@ def joined(first: Series, second: Series, scenarios: Mapping[str, Scenario]) -> 
     )
 
 
+def _follows(step: Mapping[str, Any], names: Set[str | None]) -> bool:
+    """Return whether a step waits for a recovery, or is timed by one of these steps."""
+    return "at" not in step or not names.isdisjoint(str(step["at"]).split())
+
+
 def _waivers(scenario: Scenario) -> list[dict[str, Any]]:
     return list(as_list(scenario.resolved["network"].get("waive") or []))
 
@@ -61,7 +70,11 @@ def _with_steps_of(waiver: dict[str, Any], other: Mapping[str, Any]) -> dict[str
 
 
 def _upgrades(scenario: Scenario) -> list[Any]:
-    return [(step[UPGRADE], step.get("roll")) for step in scenario.resolved["timeline"] if UPGRADE in step]
+    return [step[UPGRADE] for step in scenario.resolved["timeline"] if UPGRADE in step]
+
+
+def _rolls(scenario: Scenario) -> bool:
+    return any(step.roll and step.kind == UPGRADE for step in scenario.timeline)
 
 
 def _conditions(scenario: Scenario) -> tuple[Any, ...]:
