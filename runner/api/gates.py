@@ -22,7 +22,13 @@ from runner.campaigns.gate.chart_pins import ChartPins
 from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.folder import GateFolder, GateFolderError, to_json
-from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network, resumed_params
+from runner.campaigns.gate.preparation import (
+    choose_baseline,
+    load_resumed,
+    resumed_network,
+    resumed_params,
+    resumed_scenarios,
+)
 from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
 from runner.campaigns.trials.sources import WAIVERS_CHANGED
 from runner.networks.base import NetworkError
@@ -78,6 +84,7 @@ def gate(
     params: Assignments = None,
     run_all: bool = False,
     budget: str | None = None,
+    only: str | Sequence[str] = (),
     allow_same: bool = False,
     sign: File | None = None,
     keep_failed: bool = False,
@@ -91,6 +98,7 @@ def gate(
     Without a ``file``, run the standard gate on ``network``. ``run_all`` is the flag ``--all``, and
     ``allow_same`` accepts a candidate that is identical to the previous version. ``budget`` is a duration,
     such as ``"30m"``, that the gate fills with extra trials; it includes a resumed gate's earlier time.
+    ``only`` names the scenarios to run, and rules out a launch.
     """
     session = Session(options)
     source = _standard_gate(session) if file is None else arguments.path(file)
@@ -100,6 +108,9 @@ def gate(
     budget_s = None if budget is None else loading.wall_seconds("--budget", str(budget))
     if in_cluster and budget_s:
         raise InputError("--budget cannot be used with --in-cluster: remove one of them")
+    only = [only] if isinstance(only, str) else only
+    if only and budget_s:
+        raise InputError("--budget cannot be used with --only: remove one of them")
     manifest.validate_key(signing_key)
     given = loading.parse_pairs("--param", arguments.assignments("params", params))
 
@@ -113,9 +124,10 @@ def gate(
         if stored:
             again = partial(command, "gate", resumed_gate, allow_exec=session.allow_exec, sign=signing_key)
             given = dict(resumed_params(stored.gate, given, again))
+            only = resumed_scenarios(stored.gate, only)
         loaded_gate = loading.load_gate(
             source, network, allow_exec=session.allow_exec, survey=pins.survey,
-            params=given, label="" if file else STANDARD,
+            params=given, only=only, label="" if file else STANDARD,
         )  # fmt: skip
         assert loaded_gate.gate is not None
         if stored and stored.gate.sha256 != loaded_gate.gate.sha256:
@@ -241,6 +253,8 @@ def _run(
             ended_by=ended_by,
             again=commands.resume(),
         )
+        if advice := commands.to_investigate(final.decision, final.history.results):
+            data["to_investigate"] = advice
         folder.store(data)
         RunDirectory(folder.path).write(folder.path / "summary.md", markdown(data, folder.path))
     except GateFolderError as error:

@@ -138,6 +138,7 @@ def load_gate(
     allow_exec: bool | None,
     survey: Discovery | None = None,
     params: Mapping[str, str] | None = None,
+    only: Sequence[str] = (),
     label: str = "",
 ) -> LoadedGate:
     """Load and validate a gate file, which warnings call ``label``. Raises InputError or RunError.
@@ -153,8 +154,9 @@ def load_gate(
 
     with campaign_errors():
         loaded_gate = read_gate(
-            file, network=network, survey=survey or drivers.survey, allow_exec=bool(allow_exec), params=params
-        )
+            file, network=network, survey=survey or drivers.survey, allow_exec=bool(allow_exec),
+            params=params, only=only,
+        )  # fmt: skip
     print_notes(loaded_gate.notes)
     problems, warnings = list(loaded_gate.problems), list(loaded_gate.warnings)
     if allow_exec is None:

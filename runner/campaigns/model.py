@@ -174,6 +174,8 @@ class Gate:
     candidate: Candidate | None = field(default=None, kw_only=True)
     caveats: tuple[str, ...] = field(default=(), kw_only=True)
     """The limits of any launch that are known before the first trial."""
+    only: tuple[str, ...] = field(default=(), kw_only=True)
+    """The scenarios that ``--only`` selected. Such a part of a gate never launches."""
     auto_jobs: bool = field(default=False, kw_only=True)
     """Whether ``--jobs`` defaults to ``auto``."""
     gaps: tuple[Gap, ...] = field(default=(), kw_only=True)
@@ -255,6 +257,8 @@ class Result:
     """The expectations whose recovery or failover time is unknown."""
     ended: str = field(default="", compare=False)
     """The journal's reason for the end of the run; empty if it has none."""
+    is_unrecovered: bool = field(default=False, compare=False, kw_only=True)
+    """Whether the run ended because a step gave up waiting for a recovery."""
     began: bool = field(default=False, compare=False)
     """Whether the run reached its steady state, and so may have injected faults."""
     failed_start: bool = field(default=False, compare=False)

@@ -39,6 +39,7 @@ EPILOG = (
     "\b\nExamples:\n"
     "  seatrial gate --network network.yaml          run the standard gate\n"
     "  seatrial gate --network network.yaml --budget 30m\n"
+    "  seatrial gate --network network.yaml --only crash-all --param new=./fixed\n"
     "  seatrial gate gates/launch.yaml\n"
     "  seatrial gate gates/launch.yaml --baseline last --junit report.xml\n"
     "  seatrial gate gates/upgrade.yaml --param old=1.4.0 --param new=1.5.0\n"
@@ -89,6 +90,15 @@ def gate(
             show_default=False,
         ),
     ] = None,
+    only: Annotated[
+        list[str],
+        typer.Option(
+            "--only",
+            metavar="SCENARIO",
+            help="Run only this scenario, such as to try a fix. Repeatable. The gate then never launches.",
+            show_default=False,
+        ),
+    ] = [],  # noqa: B006
     allow_same: Annotated[
         bool,
         typer.Option("--allow-same", help="Accept a candidate that is identical to the previous version."),
@@ -136,7 +146,7 @@ def gate(
                 file, baseline=baseline, run_all=whole, sign=sign, keep_failed=keep_failed, out=out,
                 in_cluster=cluster, network=network, jobs=parse_jobs(jobs), export=export,
                 allow_exec=allow_exec, progress=not quiet, params=Pairs(param), allow_same=allow_same,
-                budget=budget,
+                budget=budget, only=only,
             )  # fmt: skip
         except CampaignInterrupt as interrupt:
             result = interrupt.result

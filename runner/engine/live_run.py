@@ -674,7 +674,7 @@ class LiveRun:
             # The run has stalled if the step gave up waiting after the last fault had ended.
             if result.step and ends and not self._ended:
                 self.stalled = max(ends) < self.clock.timeline()
-            self.end("abort", result.abort or result.unmet)
+            self.end("abort", result.abort or result.unmet, "unrecovered" if result.is_unrecovered else "")
         elif result.plan is not None:
             self.switch_plan(result.plan)
 
@@ -727,7 +727,7 @@ class LiveRun:
         """Mark the run as ended; the first reason wins.
 
         ``why`` is the kind of end, such as ``plan`` (the planned end) or ``abort``, and ``detail`` its
-        explanation for the user. ``cause`` and ``remedy`` are set only before the first fault.
+        explanation for the user. ``remedy`` is set only before the first fault.
         """
         if not self._ended:
             self._ended = True

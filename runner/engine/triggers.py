@@ -51,6 +51,8 @@ class TriggerOutcome:
     abort: str = ""
     unmet: str = ""
     step: str = ""
+    is_unrecovered: bool = False
+    """Whether the step gave up waiting for a recovery, which the verdict judges by itself."""
 
 
 class Triggers:
@@ -80,6 +82,8 @@ class Triggers:
         """Step → the time since which it has waited for the observations that select its targets."""
         self._recovered_at: dict[str, float] = {}
         """Step → the time at which its wait for recovery succeeded."""
+        self._unrecovered: set[str] = set()
+        """The steps that have given up waiting for a recovery."""
         self._halt_waits: dict[str, HaltWait] = {}
         self._starts = CompletedStarts(watch)
         self._notices = WaitNotices()
@@ -115,6 +119,7 @@ class Triggers:
             self._recoveries.pop(step, None)
             self._selecting_since.pop(step, None)
             self._recovered_at.pop(step, None)
+            self._unrecovered.discard(step)
             self._halt_waits.pop(step, None)
 
     def evaluate(self, plan: Plan) -> TriggerOutcome:
@@ -144,16 +149,19 @@ class Triggers:
                 new_plan, unmet = advance(new_plan, step, now)
                 if unmet:
                     self._given_up[step.name] = unmet
-                    return TriggerOutcome(unmet=unmet, step=step.name)
+                    return self._failure(step.name, unmet)
             if step.until is not None:
                 new_plan = self._end_if_condition_met(new_plan, step, now)
             if step.roll is not None and step.roll.every is None:
                 new_plan, unmet = self._continue_rolling_fault(new_plan, step, step.roll.next, now)
                 if unmet:
-                    return TriggerOutcome(unmet=unmet, step=step.name)
+                    return self._failure(step.name, unmet)
         return TriggerOutcome(
             plan=new_plan if new_plan is not plan else None, abort=self._abort_reason(plan, now)
         )
+
+    def _failure(self, step: str, unmet: str) -> TriggerOutcome:
+        return TriggerOutcome(unmet=unmet, step=step, is_unrecovered=step in self._unrecovered)
 
     def genesis_s(self) -> float | None:
         """Return the genesis time on the timeline, if known."""
@@ -337,6 +345,8 @@ class Triggers:
             )
         else:
             self._announce(f"start '{step}'", self._recoveries[step].unmet, now)
+        if missed:
+            self._unrecovered.add(step)
         return f"'{step}' was never started: {missed}" if missed else ""
 
     def _awaits_graph(self, step: Step, now: float) -> bool:
@@ -452,6 +462,7 @@ class Triggers:
         if status.has_recovered:
             return planning.activate_batch(plan, roll.name, now + LEAD_S), ""
         if status.is_missed:
+            self._unrecovered.add(roll.step)
             emit(self._write, TriggerEvent, step=roll.step, when=status.unmet, met=False)
             stopped = f"the rolling fault '{roll.step}' stopped at {', '.join(batch_nodes)}"
             return plan, f"{stopped}: {late_recovery(status.unmet)}"

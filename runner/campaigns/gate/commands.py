@@ -1,15 +1,19 @@
-"""The commands that resume a gate, or start it again."""
+"""The commands that resume a gate, start it again, or investigate its refusal."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from runner.advised_commands import command
 from runner.campaigns.gate.candidate.scope import standard_gate
-from runner.campaigns.model import Gate
+from runner.campaigns.gate.candidate.shared_trials import scenario_names
+from runner.campaigns.gate.decision import Decision
+from runner.campaigns.model import Gate, Result
+from runner.campaigns.trials.trial_records import TRIALS
+from runner.records.run_directory import RunDirectory
 from runner.redaction import placeholders
 from runner.scenario.files.bundled_examples import ExampleError
 
@@ -27,8 +31,31 @@ class GateCommands:
         secrets = {name: value for name, value in self.gate.params.items() if placeholders.labels_in(value)}
         return command("gate", self.folder, param=secrets, **self.options)
 
-    def start_again(self) -> str:
-        """Return the command that starts the same gate again, beside this one."""
+    def to_investigate(self, decision: Decision, results: Sequence[Result]) -> dict[str, str]:
+        """Return the commands that run a refusal's scenarios again, and that keep its network running."""
+        if decision.answer != "do not launch":
+            return {}
+        trials = [*results, *decision.interrupted]
+        failed = [one for one in trials if one.outcome == "violated" or one.damage or one.overdue_stops]
+        compared = decision.differences.comparisons if decision.differences else ()
+        different = {run for one, _ in compared if one.status == "different" for run in one.trials}
+        refusing = {one.trial.series for one in (*failed, *(one for one in trials if one.run in different))}
+        series = (one.name for one in self.gate.series if one.name in refusing and one.times)
+        # A sweep's values follow the first space.
+        names = dict.fromkeys(scenario_names(name.partition(" ")[0] for name in series))
+        commands = {"only": self.start_again(only=[*names], budget=None, sign=None)} if names else {}
+        if violated := next((one for one in failed if one.outcome == "violated" and one.run), None):
+            commands["keep"] = command(
+                "run",
+                RunDirectory(self.folder / TRIALS / violated.run).scenario,
+                seed=violated.seed,
+                keep_on_violation=True,
+                allow_exec=self.options.get("allow_exec"),
+            )
+        return commands
+
+    def start_again(self, **changes: object) -> str:
+        """Return the command that starts the same gate again, beside this one, with changed flags."""
         gate, files = self.gate, [self.gate.file]
         with suppress(ExampleError):
             if gate.network and Path(gate.file) == standard_gate():
@@ -39,6 +66,7 @@ class GateCommands:
             "param": gate.params,
             "baseline": gate.baseline,
             "allow_same": bool(gate.candidate and gate.candidate.allows_same),
+            "only": gate.only,
             "out": None if out == Path("runs") else out,
         }
-        return command("gate", *files, **{**stored, **self.options})
+        return command("gate", *files, **{**stored, **self.options, **changes})

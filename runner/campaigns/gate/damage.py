@@ -27,7 +27,7 @@ def no_damage(results: Sequence[Result], kinds: Collection[IncidentKind] = ALL_R
 
     ``results`` include the interrupted trials.
     """
-    rule = Rule(DAMAGE)
+    rule = Rule(DAMAGE, gaps_last=True)
     for result in results:
         rule.failures += [f"{result.trial}: {one.text}" for one in result.damage if one.kind in kinds]
         if "lost_block" in kinds:
@@ -56,7 +56,7 @@ def liveness(results: Sequence[Result]) -> Rule:
     idle = [result for result in results if result.held and result.is_idle]
     observed = (result for result in results if not result.starved)
     halted = [result for result in observed if any(one.cause == "impaired" for one in result.not_checked)]
-    rule = Rule(LIVENESS)
+    rule = Rule(LIVENESS, gaps_last=True)
     for trials, text in ((idle, _IDLE), (halted, _HALTED)):
         if series := list(dict.fromkeys(result.trial.series for result in trials)):
             rule.gaps.append(f"{short_list(series)}: {text}")

@@ -131,13 +131,15 @@ def decide(
     inputs.gaps += extra_trials.input_gaps(tallies, extra)
     inputs.notes += rules.release_notes(gate, tallies, baseline)
     checked_rules.append(rules.records(gate, results, problems))
+    if gate.only:
+        checked_rules.append(rules.only(gate.only))
     answer, reasons = _conclude(gate, tallies, checked_rules, [*results, *extra])
     is_final = answer == "launch" or _is_refused_by_trials(checked_rules)
     return Decision(
         answer,
         tuple(dict.fromkeys(reasons)),
         tallies,
-        is_settled=is_final or candidate_rules.cannot_be_judged(gate, results),
+        is_settled=is_final or candidate_rules.cannot_launch(gate, results, checked_rules),
         rules=tuple(checked_rules),
         interrupted=all_interrupted,
         left_out=left_out,

@@ -19,6 +19,9 @@ Besides the definition, the decision and the trials, ``gate.json`` has these key
 - ``unused_waivers``: each ``waiver`` of ``accept`` that accepted nothing, with the ``cause``.
 - ``to_accept``: the ``lines`` that accept the differences, and the ``command`` that then decides again.
 - ``to_waive``: the same for the failures of the previous version, with their ``waivers`` as data.
+- ``only``: the scenarios that ``--only`` selected.
+- ``to_investigate``: after a refusal, the commands that run ``only`` the failed scenarios, and that ``keep``
+  the network of a violated trial running.
 - ``waiver_changes``: each change of the network's waivers: those ``added`` and ``removed``, the trials that
   it came ``after``, and the decision and the hash of the manifest that it ``supersedes``.
 - ``judged_again``: what each trial that those changes concern ``was`` and ``is``. A ``missing`` trial cannot
@@ -128,6 +131,7 @@ def definition(gate: Gate) -> dict[str, Any]:
         **_left_out_to_json(gate.left_out),
         **({"candidate": asdict(gate.candidate)} if gate.candidate else {}),
         **({"caveats": list(gate.caveats)} if gate.caveats else {}),
+        **({"only": list(gate.only)} if gate.only else {}),
         **_gaps_to_json(gate.gaps),
         **({"accept": [waiver.to_json() for waiver in gate.accept]} if gate.accept else {}),
         **({"accept_place": asdict(gate.accept_place)} if gate.accept_place.file else {}),
@@ -184,6 +188,7 @@ def gate_of(data: Mapping[str, Any]) -> Gate:
         left_out={str(entry["scenario"]): str(entry["reason"]) for entry in data.get("left_out", ())},
         candidate=Candidate(**data["candidate"]) if "candidate" in data else None,
         caveats=tuple(map(str, data.get("caveats", ()))),
+        only=tuple(map(str, data.get("only", ()))),
         gaps=tuple(Gap(**entry) for entry in data.get("gaps", ())),
         accept=tuple(map(DifferenceWaiver.from_json, data.get("accept", ()))),
         accept_place=ListPlace(**data.get("accept_place", {})),

@@ -137,8 +137,8 @@ class SeriesFields(Values):
     """With ``candidate``, an earlier name by which ``skip`` and ``skip_if_unsupported`` may refer to it."""
     trial: str | None = None
     """With ``candidate``, a label for entries that share their trials: their faults follow each other, each
-    after the recovery from the last. Entries stay apart if they differ in more than their faults, such as a
-    waiver of their own, or have a step name in common."""
+    after the recovery from the last. The first entry's upgrade serves all. Entries stay apart if they differ
+    in more than their faults, such as a waiver of their own, or have a step name in common."""
 
 
 def _parse_command(value: Any) -> Any:
@@ -210,7 +210,8 @@ class GateFields(Values):
     declared fact was missing or differed, no lasting connection was seen, a node rejected every request, or
     ``finalized`` rises so fast that the polls see the nodes at different heights. The gate ends at once if
     the nodes of its first trial cannot be created, are never ready, or meet the steady state in no sample. It
-    also ends if it has more inconclusive trials than allowed before any other.
+    also ends once no further trial can lead to a launch, as with more inconclusive trials than allowed. A
+    trial that ended because a recovery could not be judged is replaced like any inconclusive one.
 
     A failed trial is repeated on the previous version, with the same seed. The failure is the same if that
     version fails the same check at the same step, and for a crash with the same message. If that version

@@ -7,7 +7,7 @@ import json
 import math
 import os
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -72,10 +72,12 @@ def read_gate(
     survey: Discovery | None = None,
     allow_exec: bool = False,
     params: Mapping[str, str] | None = None,
+    only: Sequence[str] = (),
 ) -> LoadedGate:
     """Read a gate file and its scenarios; ``network`` overrides every scenario's network.
 
-    Each of ``params`` applies to the scenarios that declare it. Exceptions from ``survey`` propagate.
+    Each of ``params`` applies to the scenarios that declare it. ``only`` selects scenarios by their names.
+    Exceptions from ``survey`` propagate.
     """
     problems: list[Problem] = []
     raw = read_file(path, str(path), problems)
@@ -91,8 +93,9 @@ def read_gate(
     params = dict(params or {})
     survey = survey and network_support.once_per_network(survey)
     reader = _Reader(path.parent, fields, document, report, survey, network_path, params, allow_exec)
-    series = reader.series()
-    if not report.found:  # a scenario that failed to load may have declared them
+    only, spared = reader.select(only)
+    series = [] if report.found else reader.series(spared)
+    if not (report.found or only):  # a scenario that was not loaded may have declared them
         _check_params(params, reader.declared, reader.scenarios, report)
     if not (series or reader.unmet or report.found):
         reasons = "; ".join(f"{name}: {reason}" for name, reason in reader.left_out.items())
@@ -101,14 +104,13 @@ def read_gate(
         former_names = (item.formerly for item in fields.scenarios)
         report.found += scope.unknown_skips(reader.base, [*reader.names, *filter(None, former_names)])
     notes = tuple(dict.fromkeys(report.notes))
-    _check_never(fields.rules.never, reader.scenarios, report)
+    _check_never(fields.rules.never, {} if only else reader.scenarios, report)
     _check_covers(fields.rules.covers, report)
     if report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)), notes=notes)
 
-    gate = replace(
-        _build_gate(path, raw, fields, series, network_path), params=params, left_out=reader.left_out
-    )
+    gate = _build_gate(path, raw, fields, series, network_path)
+    gate = replace(gate, params=params, left_out=reader.left_out, only=only)
     gate = _with_scope(gate, fields, reader)
     gate_warnings = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
     return LoadedGate(
@@ -252,8 +254,25 @@ class _Reader:
         """The names of the scenarios that run or are left out."""
         return [*scenario_names(self.scenarios), *self.left_out, *self._spared]
 
-    def series(self) -> list[Series]:
-        """Return all series, with sweeps expanded in the order of their values."""
+    def select(self, only: Sequence[str]) -> tuple[tuple[str, ...], Container[int]]:
+        """Return the scenarios that ``--only`` names, and the positions of the entries that do not run."""
+        wanted = tuple(dict.fromkeys(scenario_names(only)))
+        if not wanted:
+            return (), ()
+        items = self._fields.scenarios
+        names = [_name_of(item, _raw_scenario(_absolute_path(self._folder, item.file))) for item in items]
+        for name in (name for name in wanted if name not in names):
+            text = f"the gate has no such scenario{nearest_or_all(name, names)}"
+            self._report.found.append(Problem(f"--only {name}", 0, 0, text))
+        runs: list[bool] = []
+        for name, item in zip(names, items, strict=True):
+            # An entry that stands in for the one above it, or confirms its result, goes with that one.
+            runs.append(name in wanted or ((item.instead or not item.times) and any(runs[-1:])))
+        self._spared += (name for name, does in zip(names, runs, strict=True) if not does)
+        return wanted, {index for index, does in enumerate(runs) if not does}
+
+    def series(self, spared: Container[int] = ()) -> list[Series]:
+        """Return the series of all entries but the ``spared``, with sweeps in the order of their values."""
         expanded: list[Series] = []
         total, is_covered = 0, False
         hosts: dict[str, int] = {}
@@ -261,7 +280,8 @@ class _Reader:
             loc: Loc = ("scenarios", index)
             if item.instead and not (index and self._fields.scenarios[index - 1].optional):
                 self._report.add((*loc, "instead"), "'instead' needs an entry with 'optional: true' above it")
-            if item.instead and is_covered:
+            if index in spared or (item.instead and is_covered):
+                is_covered &= index not in spared
                 continue
             loaded = self._load_entry(item, loc)
             is_covered = bool(loaded)
@@ -390,7 +410,7 @@ class _Reader:
         declared += network_support.network_parameters(raw, network_path, list(values))
         self.declared += [name for name in dict.fromkeys(declared) if name not in self.declared]
         return Series(
-            name=item.name or str(raw.get("name") or Path(item.file).name.split(".")[0]),
+            name=_name_of(item, raw),
             file=_absolute_path(self._folder, item.file),
             times=item.times,
             network=network_path,
@@ -492,6 +512,10 @@ class _Reader:
         if isinstance(value, dict | list):
             return json.dumps(value, ensure_ascii=False)
         return self._document.scalar_texts.get(loc) or format_scalar(value)
+
+
+def _name_of(item: SeriesFields, raw: Mapping[str, Any]) -> str:
+    return item.name or str(raw.get("name") or Path(item.file).name.split(".")[0])
 
 
 def _with_host_needs(scenario: Scenario, series: Series, item: SeriesFields) -> Series:

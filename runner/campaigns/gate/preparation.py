@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
 from runner.campaigns.errors import SetupError
 from runner.campaigns.gate import baselines, state
+from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.folder import FILE, GateFolderError
 from runner.campaigns.gate.gate_file import LAST
 from runner.campaigns.gate.state import GateState
@@ -33,6 +34,16 @@ def resumed_network(stored: Gate, given: Path | None) -> Path | None:
     if given and given.resolve() != Path(stored.network).resolve():
         raise SetupError(f"--network {given}: a gate resumes on the network it began with; start a new gate")
     return Path(stored.network) if stored.network else None
+
+
+def resumed_scenarios(stored: Gate, only: Sequence[str]) -> Sequence[str]:
+    """Return the scenarios to which a resumed gate is restricted, which cannot change."""
+    if only and {*scenario_names(only)} != {*stored.only}:
+        raise SetupError(
+            f"--only {only[0]}: a gate resumes with the scenarios it began with; start a new gate, "
+            "with its gate file or --network in place of the folder"
+        )
+    return stored.only
 
 
 def resumed_params(

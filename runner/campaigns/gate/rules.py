@@ -19,7 +19,7 @@ from runner.reports.formatting import count, format_sampled
 from runner.scenario.files.command_files import SYSTEM
 
 Status = Literal["passed", "failed", "not evaluated", "not applicable"]
-INPUTS, RECORDS, SLOWER = "inputs", "records", "slower"
+INPUTS, ONLY, RECORDS, SLOWER = "inputs", "only", "records", "slower"
 MAX_FILES = 6
 TEST = "one-sided Mann–Whitney U test"
 NO_BASELINE = "no baseline: recovery times were NOT compared, so 'slower' was not applied"
@@ -37,6 +37,8 @@ class Rule:
     applies: bool = True
     caveats: list[str] = field(default_factory=list)
     """What was not tested. A launch repeats these directly below the decision."""
+    gaps_last: bool = False
+    """Whether no further trial can close the ``gaps``, so that they rule out a launch."""
 
     @property
     def status(self) -> Status:
@@ -70,6 +72,7 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
             first, reason = suspect[0], "".join(suspect[0].reasons[:1])
             what = "a node crashed at start-up" if first.crashed_at_start else "the timeline was aborted"
             rule.gaps.append(f"{name}: {what} in {count(len(suspect), 'trial')}; {first.trial}: {reason}")
+            rule.gaps_last = True
         elif tally.passes is None:  # the remaining trials can still decide either way
             rule.gaps.append(_describe_incomplete(tally))
         elif tally.passes:
@@ -85,9 +88,18 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
 
 
 def _is_suspect(result: Result) -> bool:
-    """Return whether the nodes made a trial inconclusive, so that replacing it could hide a defect."""
-    was_aborted = result.began and result.ended == "abort" and not result.starved
+    """Return whether the nodes made a trial inconclusive, so that replacing it could hide a defect.
+
+    A recovery that could not be judged is no more suspect before a further step than after the last one.
+    """
+    was_aborted = result.began and result.ended == "abort" and not (result.starved or result.is_unrecovered)
     return not result.counts and (result.crashed_at_start or was_aborted)
+
+
+def only(scenarios: Sequence[str]) -> Rule:
+    """Keep a part of a gate from launching."""
+    text = f"--only ran {', '.join(scenarios)}; a launch needs the whole gate"
+    return Rule(ONLY, gaps=[text])
 
 
 def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
@@ -165,7 +177,7 @@ def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
         return Rule("inconclusive", support=[text], notes=notes)
     first = inconclusive_results[0]
     first_reason = first.reasons[0] if first.reasons else ""
-    return Rule("inconclusive", gaps=[f"{text}; {first.trial}: {first_reason}"], notes=notes)
+    return Rule("inconclusive", gaps=[f"{text}; {first.trial}: {first_reason}"], notes=notes, gaps_last=True)
 
 
 def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
@@ -186,7 +198,7 @@ def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule
             # Here even a failed attempt is ignored if it was the gate that prevented the next one.
             if not failure.may_retry:
                 gaps.append(f"{result.trial}: {failure.text}")
-    return Rule("containers", gaps=gaps)
+    return Rule("containers", gaps=gaps, gaps_last=True)
 
 
 def journals(results: Sequence[Result]) -> Rule:
@@ -199,6 +211,7 @@ def journals(results: Sequence[Result]) -> Rule:
     return Rule(
         "journals",
         gaps=[f"{result.trial}: {text}" for result in results if result.is_unreadable and not result.counts],
+        gaps_last=True,
     )
 
 

@@ -79,6 +79,7 @@ def read_result(
         took_s=run_duration_s(directory),
         unchecked=unchecked,
         ended=end_reason,
+        is_unrecovered=cause == "unrecovered",
         began=reached_steady_state,
         blind_spots=verdict.blind_spots if verdict.blind_spot_analysis == "complete" else None,
         covered=covered(verdict.would_have_caught, verdict.blind_spots),

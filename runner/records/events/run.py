@@ -215,9 +215,16 @@ class HealedEvent(Stamped):
 
 
 EndCause = Literal[
-    "", "node_exited", "node_not_ready", "not_created", "never_steady", "unjudgeable", "unsupported"
+    "",
+    "node_exited",
+    "node_not_ready",
+    "not_created",
+    "never_steady",
+    "unjudgeable",
+    "unsupported",
+    "unrecovered",
 ]
-"""What ended a run before its first fault; empty for any other end."""
+"""What ended a run before its first fault, or that a step gave up waiting for a recovery; else empty."""
 
 
 class EndEvent(Stamped):

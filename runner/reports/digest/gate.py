@@ -35,9 +35,14 @@ _REQUIREMENTS = {
     "checks": "the gate could check all that applies",
     comparisons.RULE: "the candidate has no unaccepted difference",
     extra_trials.RULE: "the extra trials held",
+    "only": "the whole gate ran",
     "containers": "no container failed",
     "journals": "all journals are readable",
 }
+_NEXT_STEPS = (
+    ("only", "to try a fix on only the failed scenarios"),
+    ("keep", "to repeat the failed trial, and keep its network running"),
+)
 _FAILURES = (Mark.FAILED, Mark.UNKNOWN)
 
 
@@ -69,6 +74,7 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
         *extra_trials.budget_items(gate),
         *_omitted(gate),
         *_lines(gate),
+        *_next_steps(gate),
         *waiver_changes.change_items(gate),
         *waiver_changes.advice_items(gate, [*comparisons.waiver_items(gate)]),
     ]
@@ -91,6 +97,11 @@ def _lines(gate: Record) -> list[Item]:
     text = "add this to the network file, merged with any such key that it has, and start a new gate:"
     would_help = gate["answer"] == "cannot tell" or _stays_down(gate)
     return [Item(Mark.NOTE, text, code=lines)] if lines and would_help else []
+
+
+def _next_steps(gate: Record) -> Iterator[Item]:
+    commands = gate.get("to_investigate", {})
+    yield from (Item(Mark.NOTE, f"{text}: {commands[key]}") for key, text in _NEXT_STEPS if key in commands)
 
 
 def _stays_down(gate: Record) -> bool:

@@ -27,7 +27,13 @@ SERVED_SHARE = 0.75
 
 
 def serves(scenario: Scenario) -> Iterator[Condition]:
-    """Require service from each recipient of each workload."""
+    """Require service from each recipient of each workload.
+
+    Each node is judged by its last ten requests or more. A recovery does not wait for that many if no request
+    fails for about 5 s, in which the workload sends at least ten, and one more to each node. At one write a
+    second, four nodes thus need 15 s. So few requests can miss a node that fails only some of them, until
+    ``seatrial run`` watches the last recovery, or the long trial its network.
+    """
     for load in scenario.workload:
         yield named(EachServes(load=load.name, each=True, share=f"{SERVED_SHARE:.0%}", latency=load.timeout))
 

@@ -64,11 +64,10 @@ def is_futile(gate: Gate, results: Sequence[Result]) -> bool:
     )
 
 
-def cannot_be_judged(gate: Gate, results: Sequence[Result]) -> bool:
-    """Return whether a launch is ruled out by what all scenarios share, such as the steady state."""
-    if gate.candidate is None:
-        return False
-    if is_futile(gate, results) or any(result.switched_off and not result.starved for result in results):
-        return True
-    is_spent = sum(one.uses_allowance for one in results) > gate.rules.allowed_inconclusive(gate.trials())
-    return is_spent and not any(result.counts for result in results)
+def cannot_launch(gate: Gate, results: Sequence[Result], rules: Sequence[Rule]) -> bool:
+    """Return whether a gap rules out a launch, whatever the remaining trials show."""
+    return gate.candidate is not None and (
+        is_futile(gate, results)
+        or any(result.switched_off and not result.starved for result in results)
+        or any(rule.gaps and rule.gaps_last for rule in rules)
+    )

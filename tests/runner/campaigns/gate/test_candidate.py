@@ -311,10 +311,22 @@ def test_a_candidate_that_outlasts_its_stop_timeout_is_refused(node, version, an
     assert decide(gate("s", format=2, inconclusive=2, candidate=CANDIDATE), trials).answer == answer
 
 
-@pytest.mark.parametrize(("marks", "is_settled"), [("??", False), ("???", True), ("+???", False)])
-def test_a_gate_whose_first_trials_are_all_inconclusive_ends(marks, is_settled):
+@pytest.mark.parametrize(
+    ("marks", "fields", "is_settled"),
+    [
+        ("??", {}, False),
+        ("+???", {}, True),
+        ("?", {"began": True, "ended": "abort"}, True),
+        ("?", {"began": True, "ended": "abort", "is_unrecovered": True}, False),
+        ("?", {"crashed_at_start": True}, True),
+        ("?", {"is_unreadable": True}, True),
+        ("+", {"not_checked": (NotChecked("available", "an outage", "impaired"),)}, True),
+    ],
+)
+def test_a_gate_that_can_no_longer_launch_ends(marks, fields, is_settled):
     standard = gate("a", "b", format=2, inconclusive=2, candidate=CANDIDATE)
-    assert decide(standard, results("a", marks)).is_settled == is_settled
+    decision = decide(standard, results("a", marks, **fields))
+    assert (decision.answer, decision.is_settled) == ("cannot tell", is_settled)
 
 
 def test_a_refusal_also_names_a_defect_from_before_the_faults():

@@ -98,6 +98,7 @@ def test_corrupt_journal_line_blocks_the_launch_unless_it_is_the_last_line(tmp_p
         ([{**FAILED, "cause": ""}], "1", "launch"),
         ([{"event": "steady", "zero": 0}, {**END, "why": "abort"}], "1", "cannot tell"),
         ([{"event": "steady", "zero": 0}, {**END, "why": "abort"}], "1/2", "launch"),
+        ([{"event": "steady", "zero": 0}, {**END, "why": "abort", "cause": "unrecovered"}], "1", "launch"),
         ([{"event": "steady", "zero": 0}, {**END, "why": "error"}], "1", "launch"),
     ],
 )
