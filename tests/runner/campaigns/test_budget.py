@@ -175,6 +175,7 @@ def search_of(folder, left_out=(), failed=(), **keys):
         ({"skip": {"wipe": "why"}}, {"kill (disk wipe)", "starve (full disk)", "upgrade"}, {"kill", "clock"}),
         ({"skip": {"blackout": "why"}}, {"kill", "restart", "crash_point", "power_loss"}, {"pause"}),
         ({"skip": {"partition-halves": "why"}}, {"partition", "isolate"}, {"kill"}),
+        ({"skip": {"restart-all": "why"}}, {"kill", "restart", "power_loss"}, {"pause"}),
         ({"failed": ["skew"]}, {"clock"}, {"kill"}),
         ({"skip_if_unsupported": ["skew"], "left_out": ["skew"]}, {"clock"}, {"kill"}),
     ],
@@ -200,6 +201,11 @@ def test_the_search_meets_the_candidate_and_keeps_the_waivers_of_the_gates_steps
     sets = [f"{path}={value}" for path, value in search.request_on_previous(1, RunOptions()).sets.items()]
     kinds = [step.kind for step in load(tmp_path / request.scenario, sets=sets).scenario.timeline]
     assert kinds == ["restart", *(step.kind for step in scenario.timeline[1:])]
+
+
+def test_the_search_changes_versions_as_the_gate_does(tmp_path):
+    timelines = search_of(tmp_path, skip={"restart-all": "why"}).series.timelines
+    assert [step["roll"] for steps in timelines.values() for step in steps] == [{}, {}]
 
 
 def test_a_waiver_for_a_step_of_the_search_covers_its_later_steps(tmp_path):
