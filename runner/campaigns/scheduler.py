@@ -104,7 +104,6 @@ class CampaignScheduler:
         options: RunOptions | None = None,
         on_refusal: Callable[[Decision, Sequence[Result]], None] = lambda decision, results: None,
         shows_steps: bool = False,
-        goes_on: Callable[[], bool] = lambda: False,
     ) -> None:
         """Set up a session that runs up to ``parallel`` trials at once.
 
@@ -113,8 +112,6 @@ class CampaignScheduler:
 
         ``prepare`` is called once the folder is locked. With ``first_seed``, trial 1 gets that seed, trial 2
         the next one, and so on. ``on_refusal`` is called before the repeats of failed trials.
-
-        ``goes_on`` is polled while only the long trial is left, which keeps watching until it returns False.
         """
         self._gate = gate
         self._folder = folder
@@ -141,7 +138,7 @@ class CampaignScheduler:
             note=note,
             on_result=self._on_result,
         )
-        self._long_trial = LongTrial(gate, self._pool, goes_on)
+        self._long_trial = LongTrial(gate, self._pool, goes_on=lambda: False)
         self._decision = decision_of(gate, History(), baseline)
         self._announced: set[tuple[str, ...]] = set()
         self.ended_by = ""

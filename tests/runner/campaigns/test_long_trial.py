@@ -9,6 +9,7 @@ from runner.campaigns.gate.folder import GateFolder
 from runner.campaigns.model import Series
 from runner.campaigns.scheduler import CampaignScheduler
 from runner.campaigns.trials import trial_processes
+from runner.campaigns.trials.long_trial import LongTrial
 from tests.runner.campaigns.builders import gate
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(60)]
@@ -62,9 +63,14 @@ def without_long(log):
     return [line for line in log if not line.startswith("long")]
 
 
-def test_it_takes_no_slot_and_outlasts_the_other_trials_and_the_gate_s_extension(run):
+def test_it_takes_no_slot_and_outlasts_the_other_trials_and_the_gate_s_extension(run, monkeypatch):
     polls = [True, True, False]
-    answer, log = run("a", "b", LONG, goes_on=lambda: bool(polls) and polls.pop(0))
+
+    def extended(gate, pool, goes_on):
+        return LongTrial(gate, pool, lambda: bool(polls) and polls.pop(0))
+
+    monkeypatch.setattr("runner.campaigns.scheduler.LongTrial", extended)
+    answer, log = run("a", "b", LONG)
     assert (answer, log[-1], polls) == ("launch", "long ends", [])
     assert without_long(log) == ["a begins", "a ends", "b begins", "b ends"]
 
