@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from math import ceil
 
 from runner.records.comparison import ROLLBACK
 from runner.reports.digest.comparisons import failed_rollbacks
 from runner.reports.digest.model import Item, Mark, Record
 from runner.reports.formatting import count
 
-_BEYOND_THE_GATE = ("Byzantine nodes", "full or failing disks", "long runs")
+_BEYOND_THE_GATE = ("Byzantine nodes", "full or failing disks")
 _NOVELTY = {
     "new": "the failure is new",
     "same": "the failure is not new",
@@ -89,7 +90,9 @@ def untried_items(gate: Record) -> Iterator[Item]:
         named += [one["scenario"] for one in gate.get("left_out", ())]
         with_versions = ["a downgrade"] * (ROLLBACK not in named) + ["a new chain on the candidate"]
         with_versions *= bool(gate["candidate"]["versions"])
-        parts.append(", ".join((*with_versions, *_BEYOND_THE_GATE)))
+        longest_s = max((one["took_s"] for one in gate["trials"] if one["verdict"] == "held"), default=0)
+        longer = f"a run of over {ceil(longest_s / 60)} min" if longest_s else "long runs"
+        parts.append(", ".join((*with_versions, *_BEYOND_THE_GATE, longer)))
     if parts:
         yield Item(Mark.SKIPPED, f"never tried: {'; '.join(parts)}")
 
