@@ -5,7 +5,7 @@ interpreters can run it. ``-I -S`` saves a few milliseconds of start-up.
 
 - ``[--state DIR] [--within RUN] [--project FOLDER]``: run a local agent in new namespaces, on stdin and
   stdout, until EOF. DIR holds the undo records of changes that outlive the namespaces. RUN is the folder of
-  the nodes' data, and FOLDER is their working directory.
+  the nodes' data, and FOLDER is their working directory. With both, they get private temporary folders.
 - ``attach --state DIR --run ID [--owner TEXT]``: relay stdin and stdout to this host's daemon, starting the
   daemon if necessary.
 - ``heal --state DIR [--within RUNS]``: apply the undo records in DIR and print the result as JSON; with RUNS,
@@ -78,7 +78,7 @@ def _attach(folder: str, run: str, owner: str) -> int:
     return 0
 
 
-def _lab(state: str | None, run_folder: str | None, project: str) -> int:
+def _lab(state: str | None, run_folder: str | None, project: str | None) -> int:
     """Run a local agent in new namespaces. Return an exit code only if the state folder is unusable."""
     from functools import partial
 
@@ -126,7 +126,7 @@ def main() -> None:
     state = options.get("--state")
     # The other commands require ``--state``, so the test for None only narrows the type.
     if command == "lab" or state is None:
-        sys.exit(_lab(state, options.get("--within"), options.get("--project", "/")))
+        sys.exit(_lab(state, options.get("--within"), options.get("--project")))
     if command == "attach":
         sys.exit(_attach(state, options["--run"], options.get("--owner", "")))
     sys.exit(_heal(state, options.get("--within")))

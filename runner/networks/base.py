@@ -67,6 +67,10 @@ def nothing() -> None:
     """Do nothing; this is the default ``meanwhile`` callback."""
 
 
+IN_PARALLEL = "SEATRIAL_IN_PARALLEL"
+"""The environment variable with which a campaign tells a trial that others may run beside it."""
+
+
 class NetworkError(Exception):
     """The network could not be created, started or reached.
 

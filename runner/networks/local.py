@@ -30,7 +30,16 @@ from runner.networks import command_variables, fingerprints, node_secrets, progr
 from runner.networks.agents import state_directories
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import AgentLink, LinkError, OnEvent
-from runner.networks.base import Meanwhile, Missing, NetworkError, Report, describe_nodes, group_of, nothing
+from runner.networks.base import (
+    IN_PARALLEL,
+    Meanwhile,
+    Missing,
+    NetworkError,
+    Report,
+    describe_nodes,
+    group_of,
+    nothing,
+)
 from runner.networks.description import DEVNET_PORTS, Group, Network
 from runner.networks.readiness import wait_ready
 from runner.networks.setup_steps import SNAPSHOT_DIRECTORY, SetupRunner
@@ -56,6 +65,8 @@ class LocalDriver:
         self.nodes: Sequence[NodeInfo] = describe_nodes(network)
         self.link: Fleet
         self._base = Path(folder)
+        self._project = str(self._base.resolve()) if os.environ.get(IN_PARALLEL) else ""
+        """Set if the nodes get private temporary folders."""
         self._run: Path
         self._while_waiting: Meanwhile = nothing
         self._on_event: OnEvent
@@ -78,7 +89,7 @@ class LocalDriver:
         self._build_topology()
         log_path = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run, folder)
-        self._agent, read_fd, write_fd = _start_agent(self._state, self._run, self._base.resolve(), log_path)
+        self._agent, read_fd, write_fd = _start_agent(self._state, self._run, self._project, log_path)
         # A fleet connects the runner to its agents. Here, one agent on this host has all nodes.
         self.link = Fleet(on_event)
         self.link.place({node.name: HOST for node in self.nodes})
@@ -199,7 +210,7 @@ class LocalDriver:
         agent's PID 1, its only child.
         """
         is_mounted = any(path.is_relative_to(self.data_of(node)) for node in self._mounted)
-        is_private = is_mounted or temp_folders.is_private(path, str(self._base.resolve()))
+        is_private = is_mounted or (self._project and temp_folders.is_private(path, self._project))
         return self._in_agents_mounts(path) if is_private else path
 
     def _in_agents_mounts(self, path: Path) -> Path:
@@ -501,7 +512,7 @@ class LocalDriver:
 
 
 def _start_agent(
-    state_folder: Path | None, run: Path, project: Path, log_path: Path
+    state_folder: Path | None, run: Path, project: str, log_path: Path
 ) -> tuple[subprocess.Popen[bytes], int, int]:
     """Start the agent; return its process, a descriptor to read from it, and a descriptor to write to it.
 
@@ -510,20 +521,11 @@ def _start_agent(
     state_args = [] if state_folder is None else ["--state", str(state_folder)]
     agent_stdin, write_fd = os.pipe()
     read_fd, agent_stdout = os.pipe()
+    folder_args = ["--within", str(run), *(["--project", project] if project else [])]
     with log_path.open("wb") as log:
         # -E and -s make Python ignore the user's PYTHON* variables and site-packages.
         agent = subprocess.Popen(
-            [
-                sys.executable,
-                "-E",
-                "-s",
-                str(AGENT),
-                *state_args,
-                "--within",
-                str(run),
-                "--project",
-                str(project),
-            ],
+            [sys.executable, "-E", "-s", str(AGENT), *state_args, *folder_args],
             stdin=agent_stdin,
             stdout=agent_stdout,
             stderr=log,

@@ -46,14 +46,14 @@ def boot(
     agent: Callable[[bool], int],
     folder: StateFolder | None = None,
     run_folder: str | None = None,
-    project: str = "/",
+    project: str | None = None,
 ) -> NoReturn:
     """Run ``agent(rootless)`` inside new namespaces and exit with its result.
 
     ``folder`` holds the undo records of changes that outlive the namespaces. Records that are still open
     after PID 1 has exited are applied here. If the host does not permit the namespaces, print one line to
-    stderr and exit with ``FORBIDDEN``. Nodes can reach ``run_folder`` under any user ID. With it,
-    they get their own temporary folders, unless one of those is the ``project`` folder.
+    stderr and exit with ``FORBIDDEN``. Nodes can reach ``run_folder`` under any user ID. With it and their
+    ``project`` folder, they get private temporary folders, apart from that one.
     """
     with contextlib.suppress(OSError):
         os.setsid()
@@ -83,7 +83,7 @@ def boot(
         # Wait for PID 1, then clean up what has outlived its namespaces.
         _, wait_status = os.waitpid(init_pid, 0)
     exit_code = _exit_code(wait_status)
-    if run_folder:
+    if run_folder and project:
         temp_folders.remove(run_folder)
     for error in remove_owned(owner, cgroups):
         sys.stderr.write(f"seatrial: {error}\n")
@@ -198,7 +198,7 @@ def _run_init(agent: Callable[[], int], outer_pipe_fd: int, isolate: Callable[[]
     os._exit(_reap(agent_pid, wakeup_read_fd, outer_pipe_fd))
 
 
-def _isolate(run_folder: str | None, project: str, rootless: bool) -> None:
+def _isolate(run_folder: str | None, project: str | None, rootless: bool) -> None:
     """Give the nodes their own mounts, ``/proc``, IPC objects and PIDs, or exit with ``FORBIDDEN``."""
     try:
         syscalls.unshare(CLONE_NEWNS)  # the outer process keeps its original /proc
@@ -207,7 +207,7 @@ def _isolate(run_folder: str | None, project: str, rootless: bool) -> None:
         syscalls.mount("proc", "/proc", "proc", proc_flags)
         if run_folder and not rootless:
             private_folders.cover_barriers(run_folder)
-        if run_folder:
+        if run_folder and project:
             temp_folders.cover(run_folder, project)
     except OSError as problem:
         sys.stderr.write(f"seatrial: {remedy(problem)}\n")

@@ -15,7 +15,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -30,6 +30,7 @@ from runner.engine.stop_signals import LEADER, STOP_SIGNALS
 from runner.engine.trial_request import CHILD, TrialRequest, flags_of
 from runner.exporters.event_pipe import EventPipeReader
 from runner.exporters.exporter import RUN_KEY, Event
+from runner.networks.base import IN_PARALLEL
 from runner.records.exit_codes import ABORTED, BAD_INPUT, HELD, VIOLATED
 from runner.redaction import placeholders
 from runner.scenario.document.secrets import conceal_params, conceal_sets
@@ -117,6 +118,7 @@ class Processes[Key: Hashable]:
         self._on_event = heard
         self._parallel = side_by_side
         """Whether trials may run concurrently, so that each event must be tagged with its run."""
+        self._environment = {LEADER: str(os.getpid()), **({IN_PARALLEL: "1"} if side_by_side else {})}
         self._running: dict[int, _Child] = {}
         """The running children, by pidfd."""
         self._spare: _Child | None = None
@@ -209,7 +211,9 @@ class Processes[Key: Hashable]:
             self._spare = None
         if not (self._spare or self._is_customised):
             events = EventPipeReader() if self._on_event else None
-            self._spare = _spawn(child_command(CHILD), subprocess.PIPE, None, events, self.inherited)
+            self._spare = _spawn(
+                child_command(CHILD), subprocess.PIPE, None, events, self.inherited, self._environment
+            )
             if events:
                 events.started()  # closes this process's copy of the pipe's write end
 
@@ -264,7 +268,7 @@ class Processes[Key: Hashable]:
         ``folder`` is its working directory, and ``keep`` lists the descriptors that it inherits.
         """
         with self._signals_deferred():
-            child = _spawn(argv, subprocess.DEVNULL, folder, events, keep)
+            child = _spawn(argv, subprocess.DEVNULL, folder, events, keep, self._environment)
             child.key = key
             # Running children are keyed by their pidfd, ``ended``.
             self._running[child.ended] = child
@@ -358,6 +362,7 @@ def _spawn(
     folder: str | None,
     events: EventPipeReader | None,
     inherited_fds: Sequence[int],
+    environment: Mapping[str, str],
 ) -> _Child:
     """Start a child in a new session, capturing its output in temporary files."""
     stdout, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
@@ -367,7 +372,7 @@ def _spawn(
         stdin=stdin,
         stdout=stdout,
         stderr=err,
-        env={**os.environ, **placeholders.environment(), LEADER: str(os.getpid())},
+        env={**os.environ, **placeholders.environment(), **environment},
         start_new_session=True,
         pass_fds=(events.write_fd, *inherited_fds) if events else inherited_fds,
     )

@@ -30,7 +30,7 @@ def start(request: pytest.FixtureRequest) -> Iterator[Start]:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(dir="/tmp")))
             folder.chmod(0o777)
             stack.callback(lambda: (folder / temp_folders.STORE).exists() and pytest.fail("files are left"))
-            arguments = ["--within", str(folder), "--project", project]
+            arguments = ["--within", str(folder), *(["--project", project] if project else [])]
             agent = stack.enter_context(started_as(request.param, arguments))
             command = f"({script}) >{folder}/part 2>&1; mv {folder}/part {folder}/out; exec sleep 1000"
             agent.ask("create", nodes=[node("n1", "sh", "-c", command, env={"PATH": os.defpath})])
@@ -75,6 +75,11 @@ def test_a_socket_of_the_host_is_reachable(start: Start, path: Path) -> None:
         path.chmod(0o777)
         assert start(f"logger --socket-errors=on -d -u {path} hello") == ""
         assert server.recv(200, socket.MSG_DONTWAIT).endswith(b"hello")
+
+
+def test_a_trial_that_runs_alone_keeps_its_files(start: Start, path: Path) -> None:
+    start(f"touch {path}", project="")
+    assert path.exists()
 
 
 def test_a_project_in_tmp_itself_keeps_its_files(start: Start, path: Path) -> None:
