@@ -144,11 +144,12 @@ def test_a_network_that_declares_everything_gets_the_whole_life_cycle(tmp_path):
         tmp_path, units={"epoch": "20s"}, operations=OPERATIONS, workload={"send": "cometbft", "rate": "5/s"}
     )
     assert set(standard_scenarios()) - set(scenario_names(loaded.scenarios)) == {"replace-containers"}
-    for name in ("pause-leader", "interrupted-migration+crash-f", "membership", "epoch", "resync"):
+    pauses = "pause-leader+clock-skew"
+    for name in (pauses, "interrupted-migration+crash-f", "membership", "epoch", "resync"):
         planned = occurrences(loaded.scenarios[name], 1)
         _, first, others, *_ = (one for one in planned if one.kind != "interrupt_start")
         assert set(first.chosen.targets).isdisjoint(others.chosen.targets)
-    assert occurrences(loaded.scenarios["pause-leader"], 1)[1].chosen.targets == ("n1",)
+    assert occurrences(loaded.scenarios[pauses], 1)[1].chosen.targets == ("n1",)
     assert loaded.scenarios["membership"].timeline[1].fault.operation == "exit"
     assert loaded.scenarios["resync"].workload[0].to.of == ("n1", "n2", "n3")
     assert loaded.scenarios["long"].explicit[-1].that.predicate.rate > 1 / 3

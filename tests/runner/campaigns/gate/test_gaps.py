@@ -112,7 +112,7 @@ def test_a_host_leaves_out_only_what_the_network_file_accepts(tmp_path, accepted
 
 
 def test_a_scenario_that_a_host_may_skip_shares_no_trial(tmp_path):
-    file = only(tmp_path, "outages")
+    file = only(tmp_path, "crash-all", "crash-f-plus-one")
     (shared,) = read(tmp_path, file).gate.series
     assert [needs["scenario"] for needs in shared.host_needs] == ["crash-all", "crash-f-plus-one"]
     assert len(read(tmp_path, file, skip_if_unsupported="crash-all").gate.series) == 2

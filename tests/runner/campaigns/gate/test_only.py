@@ -85,3 +85,11 @@ def test_a_difference_is_repeated_by_the_scenarios_that_showed_it():
     )
     assert advice(standard, launch, trials) == {}
     assert advice(standard, refusal, trials) == {"only": "seatrial gate gate.yaml --only b --allow-exec"}
+
+
+def test_a_shared_trial_keeps_the_roll_of_its_first_scenario(tmp_path):
+    (scenario,) = read(tmp_path, "upgrade", "slow-links").scenarios.values()
+    assert [(step.kind, bool(step.roll)) for step in scenario.timeline] == [
+        ("upgrade", True),
+        ("link", False),
+    ]
