@@ -61,8 +61,11 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
     if "candidate" in gate:
         items = _with_versions(items, gate)
     trials = _counted_trials(gate)
-    about = f"{sum(not _has_failed(one) for one in trials)} of {count(len(trials), 'trial')} held"
+    outcomes = [comparisons.outcome_of(one, gate) for one in trials if not _has_failed(one)]
+    about = f"{outcomes.count('held')} of {count(len(trials), 'trial')} held"
     about += ", but with damage" * any(one.get("damaged") for one in trials)
+    if one_way := outcomes.count(comparisons.NO_WAY_BACK):
+        about += f", {count(one_way, 'rollback')} failed"
     about += "".join(f", {name}={value}" for name, value in gate.get("parameters", {}).items())
     incidents = [
         one

@@ -13,7 +13,9 @@ from runner.judge.comparison.rollback import changed_answers
 from runner.judge.comparison.trial import ComparedTrial
 from runner.records.comparison import ROLLBACK, Change, Examined, TrialComparison
 from runner.records.difference_waivers import DifferenceWaiver
+from runner.reports.digest.candidate import untried_items
 from runner.reports.digest.comparisons import NO_WAY_BACK, failed_rollbacks
+from runner.reports.digest.gate import gate_digest
 from runner.reports.gate import series_table
 from runner.reports.html.campaign import render_gate_report
 from tests.builders.read_calls import NOT_FOUND, CallTrial
@@ -53,8 +55,14 @@ def test_a_failed_rollback_is_not_printed_as_held(changes, held, capsys):
     trial_reporter(0, quiet=False)(results[0])
     for text in (capsys.readouterr().err, render_gate_report(data)):
         assert (NO_WAY_BACK in text) != held
-    for text in (data["reasons"][0], series_table(data)[1][1]):
+    for text in (data["reasons"][0], gate_digest(data).about, series_table(data)[1][1]):
         assert text.startswith(f"{held} of 1")
+
+
+def test_a_launch_says_how_long_its_longest_trial_lasted():
+    results = [replace(one, took_s=550.0) for one in rolled_back()]
+    (item,) = untried_items(data_of(results, replace(ONLY_ROLLBACK, name="standard")))
+    assert item.text.endswith(" 10 min")
 
 
 class RolledBack(CallTrial):
