@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from tests.builders.ci_recipes import FOLDER, PROGRAM, recipes
+from tests.builders.ci_recipes import FOLDER, PROGRAM, read_recipe, recipes
 
 STAND_IN = """#!/bin/sh
 [ "$1" = heal ] && { echo "$*" > healed; exit; }
@@ -96,3 +96,20 @@ def test_an_unedited_recipe_runs_the_standard_gate_and_pushes_nothing(project, t
 )
 def test_the_debian_images_get_mkfs_for_power_losses(file):
     assert re.search(r"^[^#]*apt-get install [^#\n]*e2fsprogs", file.read_text(), re.M)
+
+
+def test_a_pull_request_from_a_fork_needs_no_secret_and_no_variable():
+    recipe = read_recipe("github")
+    assert "pull_request" in recipe[True]  # YAML 1.1 reads the key "on" as a boolean
+    assert "pull_request_target" not in recipe[True]
+    assert "vars." not in str(recipe)
+    (step,) = (step for step in recipe["jobs"]["gate"]["steps"] if "secrets." in str(step))
+    assert "head.repo.full_name == github.repository" in step["if"]
+
+
+def test_only_a_pull_request_may_leave_the_program_unchanged(tmp_path):
+    project = Project(tmp_path, recipes()["github"])
+    project.push("first")
+    project.env["GITHUB_BASE_REF"] = "main"
+    project.job("main")
+    assert ["--allow-same" in (tmp_path / f"job{n}/arguments").read_text() for n in (1, 2)] == [False, True]
