@@ -29,7 +29,7 @@ SMALL = {
     "first_difference": "heartbeats",
     "graph": "100",
     "jobs": "--trials 2 --only auto",
-    "standard_gate": "--nodes 1 --skip long",
+    "standard_gate": "etcd --nodes 1 --skip long",
     "journal": "--nodes 20",
     "judged_load": "--minutes 1",
     "lab": "4",
