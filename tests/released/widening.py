@@ -4,6 +4,8 @@ from collections.abc import Iterator
 
 SHORTER = ("maximum", "exclusiveMaximum", "maxItems", "maxLength")
 LONGER = ("minimum", "exclusiveMinimum", "minItems", "minLength")
+WIDER_PATTERNS = {("^[a-z][a-z0-9_-]*$", "^[A-Za-z0-9][A-Za-z0-9_.+-]*$")}
+"""Pairs of patterns of which the second matches everything that the first does."""
 
 
 class Widening:
@@ -59,7 +61,8 @@ class Widening:
                 before = old.get("enum", [old["const"]] if "const" in old else None)
                 if before is None or any(value not in allowed for value in before):
                     yield f"{at}: {before} was accepted, now {allowed}"
-        if "pattern" in new and new["pattern"] != old.get("pattern"):
+        patterns = old.get("pattern"), new.get("pattern")
+        if "pattern" in new and new["pattern"] != old.get("pattern") and patterns not in WIDER_PATTERNS:
             yield f"{at}: another pattern: {new['pattern']}"
         if "exclusiveMinimum" in old:  # which implies the inclusive one
             old = {"minimum": old["exclusiveMinimum"], **old}
