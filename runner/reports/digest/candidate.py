@@ -45,10 +45,10 @@ def deadline_items(gate: Record) -> Iterator[Item]:
     if rows := gate.get("deadlines"):
         row = max(rows, key=lambda one: one["met_s"])
         text = (
-            f"{_previous(gate['candidate'])} misses the deadline of {row['missed_s']:g} s "
-            f"in {row['scenario']}, but meets {row['met_s']} s: its slowest recovery took "
-            f"{row['recovered_s']:.1f} s; if that is acceptable, set this in the network file, "
-            "and start a new gate:"
+            f"{_previous(gate['candidate'])} misses or barely meets the deadline of "
+            f"{row['missed_s']:g} s in {row['scenario']}, but meets {row['met_s']} s: "
+            f"its slowest recovery took {row['recovered_s']:.1f} s; if that is acceptable, "
+            "set this in the network file, and start a new gate:"
         )
         yield Item(Mark.NOTE, text, code=[f"recovery: {row['met_s']}s"])
 

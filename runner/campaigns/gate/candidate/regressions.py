@@ -14,6 +14,8 @@ Comparison = Literal["passed", "same", "different", "unknown"]
 Novelty = Literal["new", "same", "different", "intermittent", "unknown"]
 RUNS_PER_VERSION = 3
 """If both versions are alike, three failures and three passes fall on different sides once in 20 times."""
+NEAR_MISS = 0.9
+"""A recovery that takes this fraction of its deadline would miss it in other runs."""
 
 
 @dataclass(frozen=True)
@@ -70,7 +72,7 @@ class Repeats:
     def missed_deadline_s(self) -> float:
         """The recovery deadline, if more time may be all that both versions lack; otherwise 0."""
         controls = [self.failure] if self.failure.has_previous_failed else self.previous
-        if not (_is_late(self.failure) and any(map(_is_late, controls))):
+        if not (_is_late(self.failure) and any(_is_late(one) or _is_nearly_late(one) for one in controls)):
             return 0.0
         return max(one.within_s or 0.0 for one in self.failure.recoveries.values())
 
@@ -91,6 +93,11 @@ def _is_late(result: Result) -> bool:
         and not _is_marred(result)
         and any(one.seconds is None for one in result.recoveries.values())
     )
+
+
+def _is_nearly_late(result: Result) -> bool:
+    timed = (one for one in result.recoveries.values() if one.within_s and not one.is_failover)
+    return result.held and any((one.seconds or 0.0) >= NEAR_MISS * (one.within_s or 0.0) for one in timed)
 
 
 def failures_of(gate: Gate, results: Sequence[Result], on_previous: Sequence[Result]) -> list[Repeats]:

@@ -72,5 +72,12 @@ def test_a_deadline_that_the_previous_version_misses_is_replaced_by_one_that_it_
     assert [line for item in gate_digest(data).items for line in item.code] == lines
 
 
+@pytest.mark.parametrize(("recovery_s", "deadline_s"), [(24.9, 50), (10.0, None)])
+def test_a_deadline_that_the_previous_version_barely_meets_counts_as_missed(recovery_s, deadline_s):
+    repeat = replace(run("+", {}), recoveries={"split": Recovery(recovery_s, 25.0)})
+    (known,) = failures_of(GATE, [run("-", LATE)], [repeat])
+    assert next_repeat(GATE, known, [replace(repeat.trial, role="previous")], 300.0).recovery_s == deadline_s
+
+
 def test_damage_gets_no_longer_deadline():
     assert "deadlines" not in repeated("", "-", **LATE, damage=(Incident("conflict", 1.0, (), "forked"),))
