@@ -96,6 +96,8 @@
   [{verdict: violated, violated: [no lost chain]}]
 "recorded/runs::etcd-silent-without-peers":
   [{verdict: held}]
+"recorded/runs::geth-amsterdam":
+  [{verdict: held}]
 "recorded/runs::neo-go-blackout":
   [{verdict: violated, violated: [no conflict, no rollback], unknown: [full recovery (blackout)]}]
 "recorded/runs::network-hangs-after-the-heal":

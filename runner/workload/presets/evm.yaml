@@ -7,6 +7,6 @@ about: >-
   inconclusive. The key is never stored. Remote hosts need the extra too.
 source: https://ethereum.github.io/execution-apis
 tried: live
-ran_against: avalanchego 1.13.5, go-ethereum 1.13.15 with Clique, and 1.17.3 with Prysm 7.1.6
+ran_against: avalanchego 1.13.5, go-ethereum 1.13.15 with Clique, 1.17.3 with Prysm 7.1.6, and 1.17.12 under Amsterdam
 send: {rpc: eth_sendRawTransaction, ports: {http: 8545}}
 find: {rpc: eth_getBlockByNumber, params: [0x$height, true], ports: {http: 8545}, coded: hex, value: $key}

@@ -127,7 +127,7 @@ def test_limits_follow_a_fork(world):
 
 
 def test_a_delegation_pays_for_a_new_account(world):
-    chain = ContractChain()
+    chain = PricedChain()
     chain.funding_gas = 500_000
     start(world, chain)
     assert min(tx.gas for tx in chain.received if tx.type == SET_CODE) > 500_000
