@@ -14,8 +14,6 @@ from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from runner.campaigns.model import Result
-from runner.campaigns.trials.rollbacks import has_failed_rollback
-from runner.reports.digest.comparisons import NO_WAY_BACK
 
 
 def note(text: str) -> None:
@@ -31,6 +29,8 @@ def warn(text: str) -> None:
 
 def trial_reporter(count: int, *, quiet: bool) -> Callable[[Result], None]:
     """Return a callback that prints each finished trial, numbered from ``count + 1``."""
+    from runner.campaigns.trials.rollbacks import has_failed_rollback
+    from runner.reports.digest.comparisons import NO_WAY_BACK
 
     def report(result: Result) -> None:
         nonlocal count
