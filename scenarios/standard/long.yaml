@@ -31,7 +31,7 @@ timeline:
     skip_with: [crash-f, crash-f-plus-one, crash-all]
     name: crash
   - restart: {pick: any 1, but: [resync, outage, crash], signal: term}
-    skip_with: [rolling-restart, restart-all]
+    skip_with: rolling-restart
     name: restart
 
   - {for: 3s, pause: {pick: any 1}, skip_with: [pause-leader, pause-any-node], name: pause}
