@@ -10,7 +10,8 @@ from runner.records.blind_spots import Incident
 from runner.records.checks import damage_of
 from runner.records.verdict import Verdict
 
-_VARYING = re.compile(r"\b\w*\d\w*")
+_VARYING = re.compile(r"(?<![\w/])/[^\s\"']+|\b\w*\d\w*")
+"""Absolute paths, which name the trial's folder, and words with a digit."""
 
 
 def damage_in(verdict: Verdict) -> tuple[Incident, ...]:

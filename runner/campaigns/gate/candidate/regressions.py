@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import product, starmap
 from typing import Any, Literal
 
 from runner.campaigns.gate.candidate.rules import STOPS, overdue_stops
@@ -16,6 +17,7 @@ RUNS_PER_VERSION = 3
 """If both versions are alike, three failures and three passes fall on different sides once in 20 times."""
 NEAR_MISS = 0.9
 """A recovery that takes this fraction of its deadline would miss it in other runs."""
+MIN_CUT_CHARS = 100
 
 
 @dataclass(frozen=True)
@@ -147,10 +149,18 @@ def compare(failure: Result, repeat: Result) -> Comparison:
         symptoms.add(STOPS)
     if symptoms:
         new_damage = {one.kind for one in failure.damage} - symptoms
-        is_other = failure.failures and repeat.failures and failure.failures.isdisjoint(repeat.failures)
+        pairs = list(product(failure.failures, repeat.failures))
+        is_other = pairs and not any(starmap(_are_alike, pairs))
         return "same" if symptoms & _symptoms(failure) and not (new_damage or is_other) else "different"
     may_be_same_crash = "no_crash" in failure.failed_checks and "crashed" in repeat.stop_outcomes
     return "passed" if repeat.held and not may_be_same_crash else "unknown"
+
+
+def _are_alike(one: tuple[str, str, str], other: tuple[str, str, str]) -> bool:
+    """A long message is cut, at a place that depends on the paths and numbers in it."""
+    shorter, longer = sorted((one[2].rstrip("…"), other[2].rstrip("…")), key=len)
+    is_cut = len(shorter) >= MIN_CUT_CHARS and longer.startswith(shorter)
+    return one[:2] == other[:2] and (shorter == longer or is_cut)
 
 
 def _symptoms(result: Result) -> set[str]:

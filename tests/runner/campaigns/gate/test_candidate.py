@@ -442,3 +442,21 @@ def test_a_crash_at_another_step_or_with_another_message_may_be_new(failed_s, ou
         return results("s", "-", failures=failures)
 
     assert compare(*crashed(2.0, "panic: bad page 0x1c at n1"), *crashed(failed_s, output)) == comparison
+
+
+@pytest.mark.parametrize(
+    ("reason", "comparison"), [("does not contain valid JSON", "same"), ("is locked", "different")]
+)
+def test_a_message_that_names_the_trials_folder_is_the_same_in_a_repeat(reason, comparison):
+    def crashed(run, reason):  # as Bitcoin Knots 29 does after a power loss
+        output = (
+            f"Error: Settings file could not be read: - Settings file /runs/trials/{run}/n1/settings.json "
+            f"{reason}. This may be caused by a crash, power loss, full disk, or storage error"
+        )
+        result = SimpleNamespace(of="outage", failed_s=1.0, causes=[Cause("no_crash", output=output[:190])])
+        return results("s", "-", failures=failures_in(SimpleNamespace(faults=[], expectations=[result])))
+
+    assert (
+        compare(*crashed("long", "does not contain valid JSON"), *crashed("long-previous", reason))
+        == comparison
+    )
