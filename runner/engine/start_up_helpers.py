@@ -11,7 +11,10 @@ MAX_HELPERS = 3
 
 
 class StartUpHelpers:
-    """A node is starting until it is ready or, without a readiness check, until it responds."""
+    """A node is starting until it responds, and passes any readiness check.
+
+    That check alone would not do: MariaDB's recovery run listens on the node's port.
+    """
 
     def __init__(self) -> None:
         self._silent_since: dict[str, float] = {}
@@ -30,5 +33,5 @@ class StartUpHelpers:
     def accepts_exit(self, node: str, *, is_ready: bool | None) -> bool:
         """Count the successful exit of a child process, and return whether it was a helper's."""
         self._exits[node] += 1
-        is_starting = node in self._silent_since if is_ready is None else not is_ready
+        is_starting = node in self._silent_since or is_ready is False
         return is_starting and self._exits[node] <= MAX_HELPERS

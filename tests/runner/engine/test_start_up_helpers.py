@@ -1,5 +1,7 @@
 """A child process that exits with code 0 while its node is starting is no crash."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from runner.engine.start_up_helpers import MAX_HELPERS, StartUpHelpers
@@ -28,9 +30,11 @@ def test_only_a_few_successful_exits_before_the_first_response_are_accepted(
         assert len(run.live.watch.history.index.processes.crashes) == crashes
 
 
-def test_a_readiness_check_decides_if_there_is_one_and_each_start_has_its_own_limit():
+def test_a_node_starts_until_it_is_ready_and_responds_and_each_start_has_its_own_limit():
     helpers = StartUpHelpers()
     for t in range(MAX_HELPERS + 1):
         helpers.on_start("n1", t)
+        assert helpers.accepts_exit("n1", is_ready=True)  # the helper itself listened on the port
+        helpers.on_sample(SimpleNamespace(t=t + 0.5, nodes={"n1": SimpleNamespace(answers=True)}))
         assert helpers.accepts_exit("n1", is_ready=False)
         assert not helpers.accepts_exit("n1", is_ready=True)
