@@ -8,10 +8,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from runner.advised_commands import command
+from runner.campaigns.gate.candidate.rules import overdue_stops
 from runner.campaigns.gate.candidate.scope import standard_gate
 from runner.campaigns.gate.candidate.shared_trials import scenario_names
 from runner.campaigns.gate.decision import Decision
-from runner.campaigns.model import Gate, Result
+from runner.campaigns.model import Candidate, Gate, Result
 from runner.campaigns.trials.trial_records import TRIALS
 from runner.records.run_directory import RunDirectory
 from runner.redaction import placeholders
@@ -36,7 +37,10 @@ class GateCommands:
         if decision.answer != "do not launch":
             return {}
         trials = [*results, *decision.interrupted]
-        failed = [one for one in trials if one.outcome == "violated" or one.damage or one.overdue_stops]
+        candidate = self.gate.candidate or Candidate()
+        failed = [
+            one for one in trials if one.outcome == "violated" or one.damage or overdue_stops(candidate, one)
+        ]
         compared = decision.differences.comparisons if decision.differences else ()
         different = {run for one, _ in compared if one.status == "different" for run in one.trials}
         refusing = {one.trial.series for one in (*failed, *(one for one in trials if one.run in different))}

@@ -84,6 +84,16 @@ class Repeats:
         return next((one for one in self.with_more_time if one.held and not _is_marred(one)), None)
 
 
+def slowest_s(result: Result) -> float:
+    """Return a held run's longest recovery time."""
+    return max((own.seconds or 0.0 for own in result.recoveries.values()), default=0.0)
+
+
+def needed_more_time(held: Result, missed_s: float) -> bool:
+    """Return whether a run shows that a deadline is too short. A quick one shows an intermittent failure."""
+    return slowest_s(held) >= NEAR_MISS * missed_s > 0
+
+
 def _is_marred(result: Result) -> bool:
     return bool(result.damage or result.overdue_stops)
 
@@ -189,10 +199,10 @@ def to_json(gate: Gate, results: Sequence[Result], on_previous: Sequence[Result]
             "scenario": one.failure.trial.series,
             "missed_s": one.missed_deadline_s,
             "met_s": held.trial.recovery_s,
-            "recovered_s": max((own.seconds or 0.0 for own in held.recoveries.values()), default=0.0),
+            "recovered_s": slowest_s(held),
             "run": held.run,
         }
         for one in failures
-        if (held := one.meets_deadline) and one.missed_deadline_s
+        if (held := one.meets_deadline) and needed_more_time(held, one.missed_deadline_s)
     ]
     return {key: rows for key, rows in (("regressions", regressions), ("deadlines", deadlines)) if rows}

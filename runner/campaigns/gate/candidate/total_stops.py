@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
+from runner.campaigns.gate.candidate.regressions import needed_more_time
 from runner.campaigns.gate.candidate.rolling import RESTART_ALL
 from runner.campaigns.model import Gate, Result
 from runner.records.gate_gaps import Gap
@@ -41,7 +42,9 @@ def without_blame(gate: Gate, results: Sequence[Result], on_previous: Sequence[R
     has_survived = any(one.held and one.trial.role == "candidate" for one in results)
     if has_survived or not any(map(failed_in_stop, controls)):
         return [*results]
-    gap = _SLOW if any(one.held and one.trial.recovery_s for one in on_previous) else GAP
+    missed = (own for one in filter(failed_in_stop, controls) for own in one.recoveries.values())
+    missed_s = min((own.within_s or 0.0 for own in missed if not own.is_failover), default=0.0)
+    gap = _SLOW if any(one.held and needed_more_time(one, missed_s) for one in on_previous) else GAP
     return [_with_gap(one, gap) if failed_in_stop(one) else one for one in results]
 
 

@@ -6,7 +6,7 @@ from fractions import Fraction
 import pytest
 
 from runner.campaigns.gate import folder
-from runner.campaigns.gate.candidate.regressions import failures_of
+from runner.campaigns.gate.candidate.regressions import failures_of, to_json
 from runner.campaigns.gate.candidate.repeats import next_repeat
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.model import Candidate, Recovery
@@ -81,3 +81,10 @@ def test_a_deadline_that_the_previous_version_barely_meets_counts_as_missed(reco
 
 def test_damage_gets_no_longer_deadline():
     assert "deadlines" not in repeated("", "-", **LATE, damage=(Incident("conflict", 1.0, (), "forked"),))
+
+
+@pytest.mark.parametrize(("recovered_s", "is_advised"), [(28.0, True), (3.0, False)])
+def test_a_longer_deadline_is_advised_only_if_the_previous_version_needed_it(recovered_s, is_advised):
+    held = replace(run("+", {}), recoveries={"split": Recovery(recovered_s, 50.0)})
+    held = replace(held, trial=replace(held.trial, recovery_s=50))
+    assert ("deadlines" in to_json(GATE, [run("-", LATE)], [run("-", LATE), held])) == is_advised
