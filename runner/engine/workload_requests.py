@@ -35,6 +35,15 @@ _SIGNER_MODULES = ("btclib_secp256k1", "rlp", "Crypto")
 _CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 
 
+def first_searched_height(heights: Iterable[int]) -> int:
+    """Return where a search for writes begins, given the nodes' heights before those writes.
+
+    An empty chain of height -1 begins with block 0. Other chains may have no such block.
+    """
+    lowest = min(heights, default=1)
+    return 0 if lowest < 0 else max(1, lowest)
+
+
 def signing_problems(load: Workload, folder: Path) -> list[str]:
     """Return what keeps a workload from signing, as far as that is known before set-up has run."""
     if not load.send.signs:

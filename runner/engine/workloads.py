@@ -25,7 +25,12 @@ from runner.engine.credentials import missing_variables
 from runner.engine.interfaces import EventLoop
 from runner.engine.interim_read_back import InterimReadBacks
 from runner.engine.observe.polling import AUTH_FAILURES
-from runner.engine.workload_requests import RunningWorkload, WorkloadRequests, signing_problems
+from runner.engine.workload_requests import (
+    RunningWorkload,
+    WorkloadRequests,
+    first_searched_height,
+    signing_problems,
+)
 from runner.engine.workload_warm_up import WarmUp
 from runner.networks.agents.clock_offsets import DRIFT
 from runner.networks.agents.link import LinkError
@@ -415,7 +420,7 @@ class WorkloadController:
 
     def _first_height(self) -> int:
         """Return the lowest height from before the workloads, at which a search for writes begins."""
-        return max(1, min(self._heights.values(), default=1))
+        return first_searched_height(self._heights.values())
 
     # -- the end
 

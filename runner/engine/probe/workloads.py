@@ -32,7 +32,7 @@ from runner.engine.observe.queries import HEX, at_height, map_strings
 from runner.engine.probe.client import ProbeClient
 from runner.engine.probe.exchange import Exchange, exchange_of
 from runner.engine.probe.registers import register_problems
-from runner.engine.workload_requests import WorkloadRequests
+from runner.engine.workload_requests import WorkloadRequests, first_searched_height
 from runner.workload.config import Workload
 
 _SEED = 0
@@ -77,7 +77,7 @@ class WorkloadProbe:
         heights = [
             height for facts in live.watch.facts().values() if isinstance(height := facts.get("height"), int)
         ]
-        self._first_height = max(1, min(heights, default=1))
+        self._first_height = first_searched_height(heights)
         """Where a search of the blocks starts: the lowest height of any node before the write."""
         self._events: list[Mapping[str, Any]] = []
         """The events of the load generator's current workload."""

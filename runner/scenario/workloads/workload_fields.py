@@ -213,8 +213,9 @@ class LookupFields(ReadFields):
     JSON path with the one that was sent. ``value: $word`` compares the whole response, a command's output, or
     the text after a program's ``KEY found``.
 
-    With ``$height`` (``0x$height`` for hexadecimal), blocks are searched for keys. ``value: $key=$number`` is
-    then the text that a transaction must contain.
+    With ``$height`` (``0x$height`` for hexadecimal), blocks are searched for keys, from the lowest height
+    before the workload on. Block 0 is read only if an empty chain reports the height -1.
+    ``value: $key=$number`` is then the text that a transaction must contain.
 
     Blocks are followed during the run, skipping empty slots, and read again at the end. Only the chain at the
     end counts: a write that a reorg dropped is lost, and a write that a reorg moved to another block is not a

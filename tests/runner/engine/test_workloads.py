@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from runner.engine.clock import RunClock
+from runner.engine.workload_requests import first_searched_height
 from runner.engine.workloads import WorkloadController
 from runner.networks.base import describe_nodes
 from runner.scenario import load
@@ -200,3 +201,8 @@ def test_acknowledged_keys_are_relayed_to_readers_on_other_hosts(live):
     report(loads, "load", nodes={"n2": {"acked": "0-3,5-7"}})
     loads.on_sample({})
     assert live.driver.link.asked[-1] == ("acknowledged", {"load": "etcd", "keys": {"n2": [1, 7]}})
+
+
+@pytest.mark.parametrize(("heights", "first"), [([], 1), ([0, 0], 1), ([7, 5], 5), ([-1, 0], 0)])
+def test_the_search_for_writes_includes_block_0_of_a_chain_that_had_none(heights, first):
+    assert first_searched_height(heights) == first

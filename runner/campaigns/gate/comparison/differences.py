@@ -132,6 +132,8 @@ def _why_nothing_was_compared(
         return short_list(list(dict.fromkeys(one.text for one in found))) if is_void else ""
     if not (gate.candidate and gate.candidate.versions):
         return "the network declares no 'versions'"
+    if gate.only and not comparing:
+        return "--only selects no scenario that compares them"
     if any(one.times for one in comparing):
         return "no trial has recorded a comparison"
     names = dict.fromkeys((*_STANDARD_SCENARIOS, *(one.name for one in gate.series if one.compares)))
