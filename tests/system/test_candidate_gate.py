@@ -16,12 +16,8 @@ pytestmark = [pytest.mark.system, pytest.mark.lab]
 def test_a_refusal_is_repeated_until_it_is_known_to_be_new(tmp_path, previous, failure, trials):
     nodes = {"count": 4, "use": "devnet", "layer": "300ms", "versions": {"v2": {"bugs": "loses-its-disk"}}}
     nodes |= previous
-    earlier = ["compare-periods", "compare-halves", "rollback", "pause-any-node", "relapse"]
-    skip = dict.fromkeys([*earlier, "partition-halves", "partition-thirds", "crash-f-plus-one"], "slow")
-    (network := tmp_path / "network.yaml").write_text(
-        json.dumps({"driver": "local", "nodes": nodes, "skip": skip})
-    )
-    options = "--out", str(tmp_path / "runs"), "--jobs", "1", "--json"
+    (network := tmp_path / "network.yaml").write_text(json.dumps({"driver": "local", "nodes": nodes}))
+    options = "--out", str(tmp_path / "runs"), "--only", "crash-all", "--jobs", "1", "--json"
     ended = seatrial("gate", "--network", str(network), *options, within_s=450)
     assert ended.code == 1, str(ended)
     assert [(one["scenario"], one["failure"]) for one in ended.verdict["regressions"]] == [
