@@ -88,7 +88,10 @@ class HealthyQuorums:
         # The previous period ends when a change begins, and this one starts when the change is done.
         since = max(start, changes[index].at) if index >= 0 else start
         return period._replace(
-            start=max(period.start, start), since=since, rolling_since=max(period.rolling_since, start)
+            start=max(period.start, start),
+            since=since,
+            rolling_since=max(period.rolling_since, start),
+            crash_looping=tuple(changes[index].state.get("interrupted_starts", ())) if index >= 0 else (),
         )
 
     def modelled(self, t: float) -> QuorumPeriod:

@@ -96,6 +96,8 @@
   [{verdict: violated, violated: [no lost chain]}]
 "recorded/runs::etcd-silent-without-peers":
   [{verdict: held}]
+"recorded/runs::galera-crash-loop":
+  [{verdict: inconclusive, unknown: [full recovery (migration), no lost write, no duplicate write], gaps: [expectation]}]
 "recorded/runs::geth-amsterdam":
   [{verdict: held}]
 "recorded/runs::neo-go-blackout":

@@ -32,6 +32,8 @@ class QuorumPeriod(NamedTuple):
     """The start and end of each roll. A stored run knows them ahead of the roll's batches."""
     delayed: tuple[str, ...] = ()
     """The nodes that are in ``healthy`` only because an ordinary link is no impairment."""
+    crash_looping: tuple[str, ...] = ()
+    """The nodes that a fault kills in each of their starts."""
 
     @property
     def timed_from(self) -> float:

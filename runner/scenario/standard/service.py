@@ -78,7 +78,8 @@ def available(scenario: Scenario) -> Iterator[Condition]:
     """Require the workloads, and the most final fact that has to rise, of a healthy quorum.
 
     The quorum follows the nodes' [voting power](../roles.md#voting-power). A quorum that is still recovering
-    from an earlier fault gets the whole deadline instead of the failover limit.
+    from an earlier fault gets the whole deadline instead of the failover limit. Under ``interrupt_start``,
+    the limit counts from each kill.
 
     ### Open outages
 
