@@ -192,7 +192,7 @@ def test_simultaneous_upgrades_of_one_node_conflict():
     assert one.conflict(two, []) is None
 
 
-@pytest.mark.parametrize("written", ["v2", {"of": "n1"}, {"to": "2"}, {"to": "V2"}])
+@pytest.mark.parametrize("written", ["v2", {"of": "n1"}, {"to": ".2"}, {"to": "v 2"}])
 def test_upgrade_requires_a_valid_target_version(written):
     with pytest.raises(ValidationError):
         fault("upgrade", written)

@@ -84,6 +84,11 @@ def owed_service(view: Instant, node: str, start: float, end: float) -> bool:
     return not any(since <= start and (until is None or until >= end) for since, until in downtimes)
 
 
+def last_restart(view: Instant, nodes: Iterable[str], until: float) -> float:
+    """Return when one of the nodes was last restarted by ``until``; -inf if none was."""
+    return max((t for node in nodes for t in view.memory.restarts.get(node, ()) if t <= until), default=-inf)
+
+
 def departed(view: Instant) -> set[str]:
     """Return the nodes that have left the membership."""
     states, around_now = view.memory.states, (view.now.t - view.sample_s, view.now.t + view.sample_s)

@@ -74,8 +74,7 @@ class AvailableInFaults(Available):
             return None
         start = max(view.memory.quorum_at(began).start, began, view.since, work.begins)
         # A node may have joined before it was killed again, so each kill can cost another failover.
-        restarts = (t for node in period.crash_looping for t in view.memory.restarts.get(node, ()))
-        start = max([start, *(t for t in restarts if t <= now)])
+        start = max(start, duties.last_restart(view, period.crash_looping, now))
         last = last_work(work, period, start, now, view)
         was_lost = able_since(able_times(work, period, last or start, view), view) > (last or start)
         healed = max((end for at, end in view.memory.faults if at < began and end <= began), default=-inf)
