@@ -144,7 +144,8 @@ def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChec
 
     Also yield the facts that a group drops from a preset, unless it defines them again.
     """
-    queries = [query for own in queries_by_group(scenario.network).values() for query in own]
+    by_group = queries_by_group(scenario.network).values()
+    queries = [query for own in by_group for query in own]
     used = {
         *required_facts(scenario),
         *IDENTITY_FACTS,
@@ -160,7 +161,7 @@ def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChec
         yield NotChecked("facts", "add an 'expect' if it matters", "unused", fact)
     dropped = {
         (fact, query.preset)
-        for own in queries_by_group(scenario.network).values()
+        for own in by_group
         for query in own
         for fact in set(query.dropped) - facts_of(own)
         if not is_peer_fact(fact)
