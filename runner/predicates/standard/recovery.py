@@ -17,7 +17,7 @@ from runner.predicates.chain.chain_safety import Agree
 from runner.predicates.processes.up import Up
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
 from runner.predicates.service.serves import Serves, evaluation_time, recent_spans
-from runner.predicates.service.service_start import failures
+from runner.predicates.service.service_start import failed_after_serving, failures
 from runner.predicates.service.workload import MIN_REQUESTS, recent_s
 from runner.predicates.service.workload_coverage import unacknowledged_remedy
 from runner.workload.history import WorkloadHistory, tally
@@ -79,7 +79,8 @@ class EachServes(Serves):
     """``serves`` whose steady state allows read-only replicas: nodes that reject every request.
 
     A recovery need not wait for each node's average once no request has failed for a whole hold, in which
-    ten were sent, and one to each node. From then on, a node is judged by its requests so far.
+    ten were sent, and one to each node. From then on, a node is judged by its requests so far. A node that
+    has served and then failed needs the whole average, because some hold would be flawless by chance.
     """
 
     allows_replicas = True
@@ -124,7 +125,7 @@ class EachServes(Serves):
         needed_s += 0.0 if load.run_has_finished else LIVE_MARGIN_S
         starts, ends = [opens, *(end for _, end in failed)], [*(start for start, _ in failed), now]
         flawless = next(((a, b) for a, b in zip(starts, ends, strict=True) if b - a >= needed_s), None)
-        if flawless is None:
+        if flawless is None or failed_after_serving([(*span[:2], flawless[0]) for span in spans], inf):
             return super().examine_load(load, view)
         evidence = super().examine_load(replace(load, flawless_from=flawless[0]), view)
         return replace(evidence, may_lag=False) if flawless[1] == now else evidence

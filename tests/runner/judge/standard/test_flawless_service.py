@@ -83,3 +83,12 @@ def test_replicas_alone_are_no_service():
 
     assert recovered_at(10, answer) is None
     assert first_recovery(10, journal(10, answer).events()) == "violated"
+
+
+@pytest.mark.parametrize("rate", [1, 2])
+def test_a_lucky_hold_does_not_clear_a_node_that_failed_after_it_had_served(rate):
+    def answer(node, due):
+        is_failing = int((due - HEAL) * rate / 4) % 10 in (1, 8, 9)
+        return REFUSED if node == "n3" and due > HEAL and is_failing else SERVED
+
+    assert recovered_at(rate, answer) is None
