@@ -40,6 +40,8 @@ class Position:
     def _note(self, event: Mapping[str, str]) -> None:
         if event["event"] == "progress":
             self.awaited = event.get("awaited", self.awaited)
+            if self.awaited and self.phase != "starting":  # only the watch is awaited after the steady state
+                self.phase = "watching"
         else:
             self.phase = "final checks" if event["event"] == "heal" else event.get("step", "steady")
             self.awaited = ""

@@ -22,3 +22,9 @@ def test_what_the_steady_state_awaits_is_shown_until_it_is_reached(tmp_path):
     assert progress.line(EVERY_S, runs).endswith("n1 is silent")
     (tmp_path / "journal.jsonl").write_text(text + '{"event":"steady"}\n')
     assert progress.line(2 * EVERY_S, runs).endswith("(steady)")
+
+
+def test_a_watch_replaces_the_last_step(tmp_path):
+    text = '{"event":"step","step":"reconnects"}\n{"event":"progress","awaited":"the gate"}\n'
+    (tmp_path / "journal.jsonl").write_text(text)
+    assert "(watching)" in TrialProgress().line(EVERY_S, {GateTrial("long", 1): tmp_path})
