@@ -2,7 +2,7 @@
 
 Trials with the same network and workloads are of one *kind*, and are expected to cost the same. The first
 trial of a kind is measured before others start. Trials and other programs together may use ``CPU_SHARE`` of
-the CPUs, within the affinity and the cgroup limits. A host stall lowers the number of trials by one.
+the CPUs, within the affinity and the cgroup limits. Lasting host stalls lower the number of trials by one.
 
 A trial is *starved* if it ran beside others, is inconclusive without a crash or conflict, and stalls explain
 that: the judge says so, a fault or command failed in a run with stalls, or stalls took ``STARVED_SHARE`` of
@@ -37,8 +37,10 @@ PERIOD_S = 1.0
 """The time between two measurements, and at least between two starts, because a start is a burst of work."""
 MEASURE_S = 3.0
 """How long a trial is measured from its steady state before others of its kind may start."""
-CALM_S = 10.0
-"""The time without a host stall after which one more trial is allowed again."""
+REVIEW_S, STALLED_SHARE = 10.0, 0.25
+"""After each such period, one trial fewer may run if stalls took this fraction of it, and otherwise one more.
+
+Every restart and read-back causes brief stalls, which end before a lower limit could take effect."""
 CPU_SHARE = 0.9
 JOBS_PER_CORE = 4
 MEMORY_MARGIN, EARLY_MEMORY_MARGIN = 1.25, 2.0
@@ -53,7 +55,7 @@ class _Kind:
     cores: float = 0.0
     """The mean CPU use of its latest finished trial."""
     start_cores: float = 0.0
-    """The highest mean CPU use of a trial up to its steady state."""
+    """The mean CPU use of its latest trial up to the steady state."""
     peak_memory: int = 0
     is_measured: bool = False
     memory_margin: float = EARLY_MEMORY_MARGIN
@@ -87,8 +89,7 @@ class _Trial:
                 name = match[1] if (match := _EVENT.search(line, 0, 120)) else b""
                 if name == b"steady":
                     self.steady = now, self.cpu_s
-                    start_cores = self.cpu_s / max(now - self.began, PERIOD_S)
-                    self.kind.start_cores = max(self.kind.start_cores, start_cores)
+                    self.kind.start_cores = self.cpu_s / max(now - self.began, PERIOD_S)
                 elif name == b"host_stall":
                     stall = json.loads(line)
                     self.lost_s += 0.0 if stall.get("cause") == NEIGHBOUR else stall["lost_s"]
@@ -121,8 +122,8 @@ class AutoJobs:
         self.ceiling = min(MAX_JOBS, math.ceil(JOBS_PER_CORE * self._host.cores))
         """The most trials at once. Only a starved trial changes it, and always downwards."""
         self._limit = self.ceiling
-        """Falls at a host stall, and rises again while there is none."""
-        self._calm_since = clock()
+        """Falls while host stalls last, and rises again afterwards."""
+        self._reviewed_at, self._stalled_s, self._recent_jobs = clock(), 0.0, 0
         self._measured_at, self._idle_s = clock(), self._host.idle_s()
         self._idle_cores = self._foreign_cores = 0.0
         self._free_memory = self._most = 0
@@ -174,7 +175,8 @@ class AutoJobs:
     def begin(self, trial: GateTrial, pid: int, run: Path) -> None:
         """Start to measure the trial with this process and run folder."""
         kind = self._kinds.get(trial.series, self._other_kind)
-        self._running[trial] = _Trial(kind, pid, RunDirectory(run), self._clock())
+        imports = self._host.trees([pid]).get(pid)  # of a process that was started in advance
+        self._running[trial] = _Trial(kind, pid, RunDirectory(run), self._clock(), tree=imports)
         self._may_start = False
         for key, one in self._running.items():
             one.crowd = max(one.crowd, self._jobs + (key == self.background))
@@ -203,15 +205,16 @@ class AutoJobs:
         for trial in trials:
             trial.cpu_s += foreign_s / len(trials) if self._containers else 0.0
             self._update(trial, now)
-        if now - self._calm_since >= CALM_S:
-            self._limit, self._calm_since = min(self._limit + 1, self.ceiling), now
+        self._recent_jobs = max(self._recent_jobs, self._jobs)
+        if (reviewed_s := now - self._reviewed_at) >= REVIEW_S:
+            is_stalled = self._stalled_s >= STALLED_SHARE * reviewed_s
+            self._limit = max(1, self._recent_jobs - 1) if is_stalled else min(self._limit + 1, self.ceiling)
+            self._reviewed_at, self._stalled_s, self._recent_jobs = now, 0.0, 0
 
     def _update(self, trial: _Trial, now: float) -> None:
         lost_s = trial.lost_s
         trial.read_journal(now, with_memory=self._containers)
-        if trial.lost_s > lost_s:
-            self._limit = min(self._limit, max(1, self._jobs - 1))
-            self._calm_since = now
+        self._stalled_s += (trial.lost_s - lost_s) / len(self._running)
         trial.memory = (trial.tree.memory if trial.tree else 0) + sum(trial.node_memory.values())
         trial.kind.peak_memory = max(trial.kind.peak_memory, trial.memory)
         if trial.steady and (steady_s := now - trial.steady[0]) >= MEASURE_S:

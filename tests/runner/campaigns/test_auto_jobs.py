@@ -105,12 +105,16 @@ def test_the_first_trial_runs_alone_only_until_it_has_been_measured(tmp_path):
     assert [machine.run("a", 5), machine.run("a", 5)] == [1, 6]
 
 
-def test_costly_starts_take_turns(tmp_path):
+@pytest.mark.parametrize(("is_prestarted", "apart_s"), [(False, 2), (True, 1)])
+def test_costly_starts_take_turns_unless_the_cost_was_paid_in_advance(tmp_path, is_prestarted, apart_s):
     machine = Machine(tmp_path, {"a": (0.1, 1)})
     trees = machine.trees
-    machine.trees = lambda roots: {n: Usage(one.cpu_s + 16, one.memory) for n, one in trees(roots).items()}
+    machine.trees = lambda roots: {
+        n: Usage(one.cpu_s + 16 * bool(is_prestarted or one.cpu_s), one.memory)
+        for n, one in trees(roots).items()
+    }
     assert machine.run("a", 20) > 3
-    assert min(b - a for a, b in pairwise(machine.trials.values())) == 2
+    assert min(b - a for a, b in pairwise(machine.trials.values())) == apart_s
 
 
 def test_a_larger_network_is_not_taken_to_cost_as_little_as_a_smaller_one(tmp_path):
@@ -118,15 +122,16 @@ def test_a_larger_network_is_not_taken_to_cost_as_little_as_a_smaller_one(tmp_pa
     assert [machine.run("small", 6), machine.run("large")] == [2, 3]
 
 
-def test_a_stall_lowers_the_number_of_trials_until_the_host_is_calm_again(tmp_path):
+@pytest.mark.parametrize(("lost_s", "expected"), [(0.5, 7), (4, 6)])
+def test_only_lasting_stalls_lower_the_number_of_trials_until_the_host_is_calm(tmp_path, lost_s, expected):
     machine = Machine(tmp_path, {"a": (1, 1)})
-    machine.run("a")
+    machine.run("a", 59)
     for trial in machine.trials:
-        machine.log(trial, "host_stall", lost_s=0.5)
+        machine.log(trial, "host_stall", lost_s=lost_s)
     machine.run("a", 1)
-    machine.end()
-    machine.end()
-    assert machine.run("a", 8) == 6
+    for _ in range(5):
+        machine.end()
+    assert machine.run("a", 8) == expected
     assert machine.run("a") == 7
 
 
