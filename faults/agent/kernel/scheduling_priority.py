@@ -1,6 +1,6 @@
 """Scheduling priority, to keep faults, heartbeats and packets on time while nodes saturate the CPU.
 
-Both calls are best-effort, because they need privileges.
+The calls are best-effort, because they need privileges.
 """
 
 from __future__ import annotations
@@ -15,6 +15,16 @@ def raise_priority() -> None:
     """Lower the nice value of this thread and its future children, to run ahead of the nodes."""
     with contextlib.suppress(OSError):
         os.setpriority(os.PRIO_PROCESS, 0, min(_NICE, os.getpriority(os.PRIO_PROCESS, 0)))
+
+
+def raise_session_priority() -> None:
+    """Lower the nice value of the session, if this process leads it.
+
+    With autogroup scheduling, a nice value counts only within its session, and each node has its own.
+    """
+    if os.getsid(0) == os.getpid():
+        with contextlib.suppress(OSError), open("/proc/self/autogroup", "w") as group:
+            group.write(str(_NICE))
 
 
 def set_realtime() -> None:

@@ -32,6 +32,7 @@ def serve(rootless: bool, folder: str | None = None) -> int:
     tracer, tracer_error = start_clock_tracer()
     monitor_fd, monitor_error = start_monitor()
     raise_limits()
+    scheduling_priority.raise_session_priority()
     scheduling_priority.set_realtime()
     # These modules are imported only now, so that the child processes forked above do not inherit them.
     from faults.agent.event_loop import Loop

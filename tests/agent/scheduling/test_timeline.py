@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -190,3 +191,12 @@ def test_agent_has_realtime_priority_that_its_nodes_do_not_inherit(ready: Agent)
         pid = host_pid(ready, member["pid"])
         assert os.sched_getscheduler(pid) == os.SCHED_OTHER
         assert os.getpriority(os.PRIO_PROCESS, pid) == own_priority
+
+
+@pytest.mark.root
+def test_the_agent_s_autogroup_runs_ahead_of_those_of_its_nodes(ready: Agent) -> None:
+    if not Path("/proc/self/autogroup").exists():
+        pytest.skip("the kernel has no autogroups")
+    node = host_pid(ready, ready.members("a")[0]["pid"])
+    nice = {pid: int(Path(f"/proc/{pid}/autogroup").read_text().split()[-1]) for pid in process_tree(ready)}
+    assert min(nice.values()) < nice[node] == 0
