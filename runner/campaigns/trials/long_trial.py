@@ -67,6 +67,7 @@ class LongTrial:
 
     def offer(self, trial: GateTrial, request: Callable[[], TrialRequest]) -> bool:
         """Start a trial if it has room, and return whether it did. Raises DirectoryError."""
+        self._follow_pool()  # the long trial may just have ended, and this one replace it
         pool, series, auto = self._pool, self._series[trial.series], self._pool.processes.auto
         others = [one for one in pool.running if one != self._trial]
         if others and any(self._series[one.series].overloads_host for one in (trial, *others)):

@@ -22,19 +22,21 @@ def log(text):
     with open(request["out"] + "/../log", "a") as file: file.write(text + "\\n")
 def logged(text): return text in open(request["out"] + "/../log").read()
 log(name + " begins")
-if flags:
-    while "shared" not in name and not logged("a ends"): time.sleep(0.01)
+is_first_try = name == "flaky" and not logged("flaky ends")
+if flags and not is_first_try:
+    while name == "long" and not logged("a ends"): time.sleep(0.01)
     log(name + " watches")
     os.pwrite(flags, b"\\1", 2)
     while (set := os.pread(flags, 2, 0))[0]:
         if set[1] and not logged("looks away"): log(name + " looks away")
         time.sleep(0.01)
 while name in ("a", "bad") and not logged("long begins"): time.sleep(0.01)
+while name == "slow" and not logged("flaky watches"): time.sleep(0.01)
 while name == "overload" and not logged("looks away"): time.sleep(0.01)
 os.mkdir(run := request["out"] + "/" + request["options"]["name"])
 events = [{"t": 1, "event": "run", "schema": 0}, {"t": 1, "event": "end", "why": "plan"}]
 open(run + "/journal.jsonl", "w").write("".join(json.dumps(one) + "\\n" for one in events))
-verdict, code = ("violated", 1) if name == "bad" else ("held", 0)
+verdict, code = ("violated", 1) if name == "bad" else ("inconclusive", 3) if is_first_try else ("held", 0)
 open(run + "/verdict.json", "w").write(json.dumps({"seatrial": "", "schema": 0, "run": name, "scenario": {},
     "seed": 1, "verdict": verdict, "exit_code": code, "reasons": [verdict], "expectations": []}))
 log(name + " ends")
@@ -51,9 +53,9 @@ LONG, OVERLOAD = (
 def run(tmp_path, monkeypatch):
     monkeypatch.setattr(trial_processes, "child_command", lambda module: [sys.executable, "-Sc", STAND_IN])
 
-    def call(*series, parallel=1, **how):
-        folder = GateFolder.create(tmp_path, definition := gate(*series))
-        decision = CampaignScheduler(definition, folder, parallel=parallel, **how).run()
+    def call(*series, parallel=1, **rules):
+        folder = GateFolder.create(tmp_path, definition := gate(*series, **rules))
+        decision = CampaignScheduler(definition, folder, parallel=parallel).run()
         return decision.answer, (folder.path / "log").read_text().splitlines()
 
     return call
@@ -73,6 +75,11 @@ def test_it_takes_no_slot_and_outlasts_the_other_trials_and_the_gate_s_extension
     answer, log = run("a", "b", LONG)
     assert (answer, log[-1], polls) == ("launch", "long ends", [])
     assert without_long(log) == ["a begins", "a ends", "b begins", "b ends"]
+
+
+def test_its_replacement_also_takes_no_slot_and_outlasts_the_other_trials(run):
+    answer, log = run("slow", replace(LONG, name="flaky", file="flaky.yaml"), inconclusive=1)
+    assert (answer, log[-1], "flaky watches" in log) == ("launch", "flaky ends", True)
 
 
 def test_a_refusal_ends_it(run):
