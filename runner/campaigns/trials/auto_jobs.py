@@ -18,11 +18,12 @@ import json
 import math
 import re
 import time
+from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
-from statistics import fmean
+from statistics import fmean, median_low
 
 from runner.campaigns.model import GateTrial, Result
 from runner.campaigns.trials.host_usage import Host, Usage
@@ -56,6 +57,9 @@ class _Kind:
     """The mean CPU use of its latest finished trial."""
     start_cores: float = 0.0
     """The mean CPU use of its latest trial up to the steady state."""
+    steady_cores: float = 0.0
+    """The CPU use of its first trial in the steady state. Until a trial has ended, none is taken to need
+    less, because the first step often restarts the nodes, which then do little for a while."""
     peak_memory: int = 0
     is_measured: bool = False
     memory_margin: float = EARLY_MEMORY_MARGIN
@@ -70,6 +74,7 @@ class _Trial:
     crowd: int = 1
     """The most trials that have run at once during this one, including itself."""
     cpu_s: float = 0.0
+    recent_cores: deque[float] = field(default_factory=lambda: deque(maxlen=3))
     memory: int = 0
     tree: Usage | None = None
     steady: tuple[float, float] | None = None
@@ -89,6 +94,8 @@ class _Trial:
                 name = match[1] if (match := _EVENT.search(line, 0, 120)) else b""
                 if name == b"steady":
                     self.steady = now, self.cpu_s
+                    if not self.kind.is_measured:
+                        self.kind.steady_cores = median_low(self.recent_cores or [0.0])
                     self.kind.start_cores = self.cpu_s / max(now - self.began, PERIOD_S)
                 elif name == b"host_stall":
                     stall = json.loads(line)
@@ -165,12 +172,12 @@ class AutoJobs:
         return has_cpu and kind.peak_memory * kind.memory_margin <= memory
 
     def _demand(self, trial: _Trial) -> float:
-        cores = trial.cores or self._cores(trial.kind)
+        cores = max(trial.cores or self._cores(trial.kind), trial.kind.steady_cores)
         return cores if trial.steady else max(cores, trial.kind.start_cores)
 
     def _cores(self, kind: _Kind) -> float:
         running = (trial.cores for trial in self._running.values() if trial.kind is kind)
-        return fmean([cores for cores in (kind.cores, *running) if cores] or [0.0])
+        return max(kind.steady_cores, fmean([cores for cores in (kind.cores, *running) if cores] or [0.0]))
 
     def begin(self, trial: GateTrial, pid: int, run: Path) -> None:
         """Start to measure the trial with this process and run folder."""
@@ -198,6 +205,7 @@ class AutoJobs:
             before, trial.tree = trial.tree, trees.get(trial.pid, trial.tree)
             used_s = max(0.0, trial.tree.cpu_s - (before.cpu_s if before else 0.0)) if trial.tree else 0.0
             trial.cpu_s += used_s
+            trial.recent_cores.append(used_s / elapsed_s)
             foreign_s -= used_s
         foreign_s = max(0.0, foreign_s)
         if not self._containers:
@@ -228,7 +236,7 @@ class AutoJobs:
         self._update(trial, self._clock())
         del self._running[result.trial]
         if trial.steady and trial.tree:
-            trial.kind.is_measured = True
+            trial.kind.is_measured, trial.kind.steady_cores = True, 0.0
             trial.kind.cores = trial.cores or trial.cpu_s / max(result.took_s, PERIOD_S)
             if result.held:
                 trial.kind.memory_margin = MEMORY_MARGIN

@@ -117,6 +117,16 @@ def test_costly_starts_take_turns_unless_the_cost_was_paid_in_advance(tmp_path, 
     assert min(b - a for a, b in pairwise(machine.trials.values())) == apart_s
 
 
+def test_a_first_step_that_idles_the_nodes_does_not_make_room_for_more_trials(tmp_path):
+    machine = Machine(tmp_path, {"a": (1, 1)})
+    machine.trees = lambda roots: {
+        trial.number: Usage(min(machine.now - began, 2 + (machine.now - began) / 100), GIB)
+        for trial, began in machine.trials.items()
+    }
+    machine.idle_s = lambda: 7.5 * machine.now
+    assert machine.run("a") <= 7
+
+
 def test_a_larger_network_is_not_taken_to_cost_as_little_as_a_smaller_one(tmp_path):
     machine = Machine(tmp_path, {"small": (0.1, 1), "large": (0.1, 20)})
     assert [machine.run("small", 6), machine.run("large")] == [2, 3]
