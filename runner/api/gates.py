@@ -273,6 +273,8 @@ def _complete(folder: Path, data: Mapping[str, Any], key: Path | None, commands:
     html_reports.write_gate(folder, data)
     # A gate is complete if it has no trials left to run (``over``) and its manifest could be written.
     is_complete = data["over"] and manifest.write(folder, key)
+    if is_complete:
+        state.remove_replaced(folder)
     # The rule "inconclusive" limits the number of inconclusive trials, which resuming cannot lower.
     inconclusive_rule_unmet = any(
         rule["rule"] == "inconclusive" and rule["status"] != "passed" for rule in data["rules"]

@@ -29,7 +29,7 @@ from runner.records.run_directory import RunDirectory
 
 DEFINITION = "definition.json"
 REPLACED = ".definition-{}.json"
-"""A definition that a resume replaced, for example to add a baseline. Existing evidence may refer to it."""
+"""A definition that a resume replaced, such as for a waiver. The outdated manifest may have its hash."""
 
 
 @dataclass(frozen=True)
@@ -97,6 +97,13 @@ def define(path: Path, gate: Gate, baseline: Baseline | None) -> None:
         number = len(list(path.glob(REPLACED.format("*")))) + 1
         RunDirectory(path).write(path / REPLACED.format(number), previous)
     RunDirectory(path).write(path / DEFINITION, text)
+
+
+def remove_replaced(path: Path) -> None:
+    """Remove the earlier definitions, once the manifest has the current one."""
+    for file in path.glob(REPLACED.format("*")):
+        with suppress(OSError):
+            file.unlink()
 
 
 def _baseline_json(baseline: Baseline) -> dict[str, Any]:

@@ -202,6 +202,7 @@ def test_an_outdated_manifest_does_not_block_a_resume(user):
     user("gate", user.folder, "--all", "--baseline", baseline, trials=["held", "interrupted"])
     assert user("verify", user.folder, "--no-judge") == 1
     assert (user("gate", user.folder, "--all"), user("verify", user.folder, "--no-judge")) == (1, 0)
+    assert "not covered" not in user.output
 
 
 @pytest.mark.parametrize(
