@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -22,9 +21,4 @@ def time_spent_s(folder: Path, history: History) -> float:
             first = next(iter(Reader(RunDirectory(folder / TRIALS / result.run).journal)))
             began = datetime.fromisoformat(first["wall"]).timestamp()
             periods.append((began, began + result.took_s))
-    return covered_s(periods)
-
-
-def covered_s(periods: Iterable[tuple[float, float]]) -> float:
-    """Return the length of the union of some periods."""
     return Spans(periods).total

@@ -385,10 +385,9 @@ class PodPool(TrialProcesses):
                 if not data:
                     return output
                 output += data
-                # The archive begins with gzip's magic number. Older images send blank lines before it.
-                while output.startswith((b"[", b"\n")) and (end := output.find(b"\n") + 1):
-                    if line := output[:end].strip():
-                        self._positions[trial] = Position(*json.loads(line))
+                # A position is a JSON list. The archive begins with gzip's magic number.
+                while output.startswith(b"[") and (end := output.find(b"\n") + 1):
+                    self._positions[trial] = Position(*json.loads(output[:end]))
                     del output[:end]
                 last_data_at = time.monotonic()
             elif time.monotonic() > last_data_at + SILENT_S:

@@ -13,7 +13,6 @@ from runner.api.errors import InputError
 from runner.campaigns import scheduler
 from runner.campaigns.budget.repeats import fresh_seed
 from runner.campaigns.budget.search import GateSearch
-from runner.campaigns.budget.time_spent import covered_s
 from runner.campaigns.explore.documents import SYNC_START_UP_FILES
 from runner.campaigns.explore.hazards import labels_of
 from runner.campaigns.gate.decision import decide
@@ -80,10 +79,6 @@ def test_the_decision_says_how_often_each_scenario_held():
     data = to_json(definition, decide(definition, trials), trials, is_over=True)
     counts = {one["name"]: (one["held"], one["violated"]) for one in data["series"]}
     assert counts == {"s": (2, 1), SEARCH.name: (1, 0)}
-
-
-def test_time_counts_once_while_trials_overlap_and_not_between_sessions():
-    assert covered_s([(1000, 1020), (0, 30), (10, 20), (25, 40)]) == 60
 
 
 @pytest.fixture
