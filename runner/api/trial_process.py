@@ -148,8 +148,8 @@ def _as_scenario(content: Path | Mapping[str, Any]) -> Path | Mapping[str, Any]:
     return {"seatrial": 1, "network": str(content.absolute()) if isinstance(content, Path) else content}
 
 
-def _warm_up() -> None:
-    """Preload modules, validators and templates until the request arrives, to speed up the trial."""
+def warm_up(until: Callable[[], object] = lambda: False) -> None:
+    """Preload modules, validators and templates to speed up the trial, and stop early at ``until``."""
     steps: list[Callable[[], object]] = [
         *(partial(import_module, name) for name in _LATE_IMPORTS),
         claims,
@@ -157,8 +157,7 @@ def _warm_up() -> None:
         *(partial(_compile_template, f"{name}.html") for name in _TEMPLATES),
     ]
     for step in steps:
-        # Stop as soon as the request is readable on stdin.
-        if select.select([0], [], [], 0)[0]:
+        if until():
             return
         step()
 
@@ -169,7 +168,12 @@ def _compile_template(name: str) -> None:
     compile_templates(name)
 
 
-if __name__ == "__main__":
-    _warm_up()
+def main() -> None:
+    """Run the trial whose request arrives on stdin, and exit with its code."""
     atexit.register(gc.freeze)  # skips a full garbage collection at shutdown
     serve(_run, orphaned="the Python process that started the run has ended")
+
+
+if __name__ == "__main__":
+    warm_up(until=lambda: select.select([0], [], [], 0)[0])  # the request is readable
+    main()

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _SHORT_COMMANDS = ("--help", "-h", "check", "explain", "init", "list", "plan", "schema")
 """Short-lived commands that import many modules and produce little garbage."""
 _GC_THRESHOLD = 200_000
-"""GC threshold for those commands; with the default, collection takes a tenth of their time."""
+"""GC threshold for those commands and ``gate``; with the default, collection takes a tenth of their time."""
 _CTRL_C_CODE = 130
 """The exit code that typer returns for Ctrl-C."""
 _NEED_LINUX = (
@@ -44,6 +44,11 @@ def main(arguments: Sequence[str] | None = None) -> None:
     """Run the command and exit with its code. User errors never show a traceback."""
     atexit.register(gc.freeze)  # skips a full garbage collection at shutdown
     console.reopen_closed_streams()
+    if arguments is None and sys.argv[1:2] == ["gate"]:
+        from runner.campaigns.trials.trial_fork import ForkedTrial
+
+        ForkedTrial.is_allowed = True
+        gc.set_threshold(_GC_THRESHOLD)
     code = _run(_expand_home(sys.argv[1:] if arguments is None else arguments))
     console.flush(sys.stderr)
     is_output_complete = console.flush(sys.stdout)

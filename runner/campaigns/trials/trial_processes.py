@@ -25,6 +25,7 @@ from typing import IO, TYPE_CHECKING, Any, Self
 
 from faults.agent.kernel import syscalls
 from runner.campaigns.model import GateTrial, Series
+from runner.campaigns.trials.trial_fork import ForkedTrial
 from runner.engine.control.run_process import child_command
 from runner.engine.stop_signals import LEADER, STOP_SIGNALS
 from runner.engine.trial_request import CHILD, TrialRequest, flags_of
@@ -89,7 +90,7 @@ class ProcessExit[Key: Hashable]:
 
 @dataclass
 class _Child:
-    process: subprocess.Popen[bytes]
+    process: subprocess.Popen[bytes] | ForkedTrial
     out: IO[bytes]
     err: IO[bytes]
     ended: int
@@ -170,9 +171,9 @@ class Processes[Key: Hashable]:
     ) -> None:
         """Start the trial that ``request`` describes.
 
-        The fast way is to write the request to the stdin of a spare process that is already running. That is
-        not possible with extra command-line flags (``words``), or if a subclass overrides how trials are
-        started. The trial is then started as a ``seatrial run`` command.
+        The fast way is to write the request to the stdin of a fork, or of a spare process that is already
+        running. That is not possible with extra command-line flags (``words``), or if a subclass overrides
+        how trials are started. The trial is then started as a ``seatrial run`` command.
         """
         if words or self._is_customised:
             # ``begin`` takes a series of trials, so describe the request as a series of one.
@@ -188,9 +189,8 @@ class Processes[Key: Hashable]:
             self.begin(trial, series, out=Path(request.out), words=flags, run=request.options.name)
             return
         with self._signals_deferred():
-            self.prestart()  # ensures that there is a spare process
-            child, self._spare = self._spare, None
-            assert child is not None
+            self.prestart()  # replaces a spare that has died
+            child, self._spare = self._spare or self._await_request(), None
             child.key = trial
             pidfd = child.ended
             self._running[pidfd] = child
@@ -204,18 +204,21 @@ class Processes[Key: Hashable]:
         """Start a spare process for the next trial, so that the trial need not wait for Python's imports.
 
         The spare waits for a trial request on its stdin. A spare that has died is replaced. None is started
-        if a subclass overrides how trials are started (``_is_customised``).
+        if trials can be forked, or if a subclass overrides how they are started (``_is_customised``).
         """
         if self._spare and self._spare.process.poll() is not None:
             _discard(self._spare)
             self._spare = None
-        if not (self._spare or self._is_customised):
-            events = EventPipeReader() if self._on_event else None
-            self._spare = _spawn(
-                child_command(CHILD), subprocess.PIPE, None, events, self.inherited, self._environment
-            )
-            if events:
-                events.started()  # closes this process's copy of the pipe's write end
+        if not (self._spare or self._is_customised or ForkedTrial.is_possible()):
+            self._spare = self._await_request()
+
+    def _await_request(self) -> _Child:
+        """Start a trial process, which reads its request from stdin."""
+        events = EventPipeReader() if self._on_event else None
+        child = _spawn(None, None, events, self.inherited, self._environment)
+        if events:
+            events.started()  # closes this process's copy of the pipe's write end
+        return child
 
     @property
     def _is_customised(self) -> bool:
@@ -268,7 +271,7 @@ class Processes[Key: Hashable]:
         ``folder`` is its working directory, and ``keep`` lists the descriptors that it inherits.
         """
         with self._signals_deferred():
-            child = _spawn(argv, subprocess.DEVNULL, folder, events, keep, self._environment)
+            child = _spawn(argv, folder, events, keep, self._environment)
             child.key = key
             # Running children are keyed by their pidfd, ``ended``.
             self._running[child.ended] = child
@@ -357,32 +360,38 @@ class Processes[Key: Hashable]:
 
 
 def _spawn(
-    argv: Sequence[str],
-    stdin: int,
+    argv: Sequence[str] | None,
     folder: str | None,
     events: EventPipeReader | None,
     inherited_fds: Sequence[int],
     environment: Mapping[str, str],
 ) -> _Child:
-    """Start a child in a new session, capturing its output in temporary files."""
+    """Start a command, or else a trial process, in a new session. Capture its output in temporary files."""
     stdout, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
-    process = subprocess.Popen(
-        argv,
-        cwd=folder,
-        stdin=stdin,
-        stdout=stdout,
-        stderr=err,
-        env={**os.environ, **placeholders.environment(), **environment},
-        start_new_session=True,
-        pass_fds=(events.write_fd, *inherited_fds) if events else inherited_fds,
-    )
+    environment = {**placeholders.environment(), **environment}
+    inherited_fds = (events.write_fd, *inherited_fds) if events else inherited_fds
+    process: subprocess.Popen[bytes] | ForkedTrial
+    if argv is None and ForkedTrial.is_possible():
+        process = ForkedTrial(stdout, err, inherited_fds, environment)
+    else:
+        process = subprocess.Popen(
+            argv or child_command(CHILD),
+            cwd=folder,
+            stdin=subprocess.DEVNULL if argv else subprocess.PIPE,
+            stdout=stdout,
+            stderr=err,
+            env={**os.environ, **environment},
+            start_new_session=True,
+            pass_fds=inherited_fds,
+        )
     return _Child(process, stdout, err, syscalls.pidfd_open(process.pid), events)
 
 
 def _discard(spare: _Child) -> None:
     """Kill a prestarted process that got no request, and close its descriptors."""
-    with spare.process:
-        spare.process.kill()
+    assert spare.process.stdin is not None
+    spare.process.send_signal(signal.SIGKILL)
+    spare.process.stdin.close()
     _ended(spare)
     if spare.events:
         spare.events.close()
