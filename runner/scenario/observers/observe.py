@@ -270,7 +270,19 @@ def _read_preset_item(
         if query.command:
             _record_program(query, loc, context)
     context.withdrawn_facts |= WITHDRAWN_FACTS.get(use, {})
-    overrides = _to_observe(fields, raw={})
+    if isinstance(raw, str) and use in presets():
+        return _plain_preset(use)
+    return _overridden(queries, fields)
+
+
+@lru_cache(maxsize=64)
+def _plain_preset(name: str) -> tuple[Observe, ...]:
+    """A gate reads its network dozens of times, and a preset's calls are slow to copy."""
+    return _overridden(preset(name).queries, ObserveFields.model_validate({"use": name}))
+
+
+def _overridden(queries: tuple[Observe, ...], fields: ObserveFields) -> tuple[Observe, ...]:
+    overrides, use = _to_observe(fields, raw={}), str(fields.use)
     return tuple(replace(apply_overrides(query, queries, overrides), preset=use) for query in queries)
 
 

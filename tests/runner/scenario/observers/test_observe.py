@@ -25,8 +25,10 @@ def preset(tmp_path, monkeypatch):
     (tmp_path / "unheard.yaml").write_text(PRESET)
     monkeypatch.setattr(observe, "PRESETS", tmp_path)
     observe.preset.cache_clear()
+    observe._plain_preset.cache_clear()
     yield
     observe.preset.cache_clear()
+    observe._plain_preset.cache_clear()
 
 
 def asks(observe):
