@@ -11,7 +11,7 @@ from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cache, cached_property
 from math import ceil, inf, log2
 from types import MappingProxyType
 from typing import Any, NamedTuple
@@ -46,6 +46,7 @@ class Codes(dict[float, int]):
         return code
 
 
+@cache
 def latency_ms(code: int) -> float:
     """Decode an outcome byte into its latency."""
     return float(MIN_LATENCY_MS * 2 ** ((code - ACKNOWLEDGED) / BUCKETS_PER_DOUBLING))
@@ -60,7 +61,7 @@ class Tally:
     codes: Counter[int] = field(default_factory=Counter)
     missed: int = 0
 
-    @property
+    @cached_property
     def due(self) -> int:
         """The number of scheduled requests."""
         return self.codes.total() + self.missed
@@ -80,21 +81,33 @@ class Tally:
         """The number of refusals and error responses, as opposed to time-outs."""
         return self.codes[REFUSED] + self.codes[ERROR]
 
-    @property
+    @cached_property
     def acknowledged(self) -> int:
         """The number of acknowledged requests."""
-        return self.codes.total() - self.refused - self.unknown
+        count = self.codes.get
+        return self.due - self.missed - count(REFUSED, 0) - count(UNKNOWN, 0) - count(ERROR, 0)
 
     @property
     def success_rate(self) -> float:
         """The fraction of the sent requests that were acknowledged; 1 if none was sent."""
-        sent = self.codes.total()
+        sent = self.due - self.missed
         return self.acknowledged / sent if sent else 1.0
 
     @cached_property
     def median_ms(self) -> float | None:
         """The median latency of the acknowledged requests; None without any."""
         return self.quantile_ms(0.5)
+
+    def scaled(self, weight: int) -> Tally:
+        """Multiply the counts. A baseline is scaled by the same few weights at every sample."""
+        if weight not in self._scaled:
+            codes = Counter({code: weight * count for code, count in self.codes.items()})
+            self._scaled[weight] = Tally(codes, weight * self.missed)
+        return self._scaled[weight]
+
+    @cached_property
+    def _scaled(self) -> dict[int, Tally]:
+        return {}
 
     def quantile_ms(self, share: float) -> float | None:
         """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""

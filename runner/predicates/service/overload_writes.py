@@ -43,6 +43,11 @@ def with_overloads(
     return evidence
 
 
+def has_damage(load: WorkloadHistory, problems: Mapping[str, str]) -> bool:
+    """Return whether any overload has the damage that ``problems`` names, even in a waived step."""
+    return any(dict(read)[kind] for _, read in _read_backs(load, waived=()) for kind in problems)
+
+
 def _read_backs(load: WorkloadHistory, waived: Collection[str]) -> Iterator[tuple[OverloadEvent, ReadBack]]:
     for event in load.overloads:
         if not event["baseline"] and {"overload", event["step"], event["trial"]}.isdisjoint(waived):

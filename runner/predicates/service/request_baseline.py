@@ -9,7 +9,7 @@ generator's lateness, the latency of the fastest 1% of requests, and the median 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from itertools import islice
 from math import floor
@@ -89,31 +89,30 @@ def measure_baseline(load: WorkloadHistory, recipients: list[str], start: float,
     )
 
 
-def node_baselines(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> list[dict[str, Baseline]]:
-    """Return the ways to give each node a baseline: its own, or else that of the node whose role it has now.
+def node_baselines(baseline: Baseline, recent_by_node: Mapping[str, Tally]) -> Iterator[dict[str, Baseline]]:
+    """Yield the ways to give each node a baseline: its own, or else that of the node whose role it has now.
 
     A leader may be faster than its followers, or the only node that accepts writes. So the second way pairs
     the best node now with the best node before. A node that was not measured gets the median node's baseline.
     """
     measured = {node: own for node, own in baseline.by_node.items() if own.codes.total() >= MIN_NODE_REQUESTS}
     if not baseline.by_node:  # before the faults
-        return [dict.fromkeys(recent_by_node, baseline)]
+        yield dict.fromkeys(recent_by_node, baseline)
+        return
     if not any(own.acknowledged for own in measured.values()):
         measured = dict.fromkeys(recent_by_node, baseline.requests)
 
     median = sorted(measured.values(), key=_rank)[len(measured) // 2]
     own = {node: measured.get(node, median) for node in recent_by_node}
+
+    def alone(node: str, usual: Tally) -> Baseline:
+        requests = usual if usual.acknowledged else baseline.requests
+        return replace(baseline, requests=requests, by_node={node: usual})
+
+    yield {node: alone(node, usual) for node, usual in own.items()}
     best_now = sorted(own, key=lambda node: _rank(recent_by_node[node]))
-    swapped = dict(zip(best_now, sorted(own.values(), key=_rank), strict=True))
-    return [
-        {
-            node: replace(
-                baseline, requests=usual if usual.acknowledged else baseline.requests, by_node={node: usual}
-            )
-            for node, usual in pairing.items()
-        }
-        for pairing in (own, swapped)
-    ]
+    swapped = zip(best_now, sorted(own.values(), key=_rank), strict=True)
+    yield {node: alone(node, usual) for node, usual in swapped}
 
 
 def _rank(requests: Tally) -> tuple[bool, float]:
@@ -219,6 +218,9 @@ def _paired_total(
     was n1 and is now n2, then n2 must be compared with the baseline of n1. So both lists are sorted by
     ``rank``, which pairs the best node before with the best node now.
     """
+    if len(nodes) == 1:
+        [(baseline, recent)] = nodes
+        return baseline.scaled(_WEIGHT_SCALE * size(recent) // size(baseline))
     nodes = sorted(nodes, key=lambda node: rank(node[0]))
     baselines = [baseline for baseline, _ in nodes]
     recents = sorted((recent for _, recent in nodes), key=rank)  # a tie keeps a node with its own baseline
@@ -231,7 +233,8 @@ def _paired_total(
 
 def total(tallies: Iterable[Tally]) -> Tally:
     """Add up tallies."""
-    return _weighted_total([(requests, 1) for requests in tallies])
+    weighted = [(requests, 1) for requests in tallies]
+    return weighted[0][0] if len(weighted) == 1 else _weighted_total(weighted)
 
 
 def _weighted_total(weighted: list[tuple[Tally, int]]) -> Tally:

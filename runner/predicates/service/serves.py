@@ -270,7 +270,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         self, load: WorkloadHistory, recipients: list[str], baseline: Baseline, view: View
     ) -> Evidence:
         recent = {node: tally(recent_spans(load, [node], view).values()) for node in recipients}
-        pairings, attempts = node_baselines(baseline, recent), []
+        pairings, attempts = [], []
 
         def attempt(requests: WorkloadHistory, usual: Mapping[str, Baseline]) -> dict[str, Evidence]:
             return {node: self._examine_pool(requests, [node], usual[node], view) for node in recipients}
@@ -278,7 +278,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         def failures(by_node: Mapping[str, Evidence]) -> int:
             return sum(bool(own.counterexample) for own in by_node.values())
 
-        for pairing in pairings:
+        for pairing in node_baselines(baseline, recent):
+            pairings.append(pairing)
             attempts.append(attempt(load, pairing))
             if not failures(attempts[-1]):
                 return _of_each(attempts[-1])
@@ -337,17 +338,18 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(pressure)})"
             return _gap(f"{evidence.counterexample}; {text}", MORE_CPU)
 
+        caveats, period, measured_from = evidence.caveats, None, None
         if evidence.summary and view.phase != "before":
-            evidence = replace(evidence, caveats=_averaging_caveats(averaged_s, recent_by_node, limit_ms))
+            caveats = _averaging_caveats(averaged_s, recent_by_node, limit_ms)
 
         # After a fault, also determine when the service resumed, so that the recovery is dated correctly.
         if view.phase == "after":
             if averaged_s > RESOLUTION_S:  # the average can hide a relapse
                 read_only = {node for node, usual in baseline.by_node.items() if usual.success_rate == 0}
-                evidence = replace(evidence, failing_period=failing_period(spans, limit_ms, read_only))
+                period = failing_period(spans, limit_ms, read_only)
             resumed = service_start(spans.values(), limit_ms)
             if evidence.summary:  # a summary means a pass
-                evidence = replace(evidence, measured_from=resumed, is_average=True, may_lag=True)
+                measured_from = resumed
             elif (
                 start < resumed <= view.deadline + load.every  # the last failure precedes the deadline
                 and not failed_after_serving(spans.values(), limit_ms)
@@ -365,8 +367,16 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
                 text = "requests failed until shortly before the deadline, and too few were due since then"
                 return Evidence(pending=Gap(text, MORE_REQUESTS))
 
+        requests = (Coverage("requests per sample", recent.due - recent.missed),)
+        is_average = measured_from is not None
+        evidence = replace(
+            evidence, coverage=requests, caveats=caveats, failing_period=period, measured_from=measured_from,
+            is_average=is_average, may_lag=is_average,
+        )  # fmt: skip
         if evidence.summary and self.percentile > 50 and recent.acknowledged and limit_ms < inf:
-            evidence = self._with_tail(evidence, load, recipients, usual_limit_ms, view)
+            evidence = replace(
+                self._with_tail(evidence, load, recipients, usual_limit_ms, view), coverage=requests
+            )
         elif evidence.summary and self.percentile > 50 and self.each and not recent.acknowledged:
             evidence = replace(evidence, measured_from=None)  # a replica does not date the others' recovery
         elif evidence.counterexample and not self.each:
@@ -374,8 +384,7 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             evidence = replace(evidence, counterexample=evidence.counterexample + note)
             if view.phase == "after" and len(view.memory.loads) == 1:
                 evidence = _by_node(evidence, load.name, recent_by_node, limit_ms)
-        requests = Coverage("requests per sample", recent.due - recent.missed)
-        return replace(evidence, coverage=(requests,))
+        return evidence
 
     def _with_tail(
         self, passed: Evidence, load: WorkloadHistory, recipients: list[str], limit_ms: float, view: View
@@ -410,7 +419,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
         return Evidence(counterexample=f"{slow}; p{self.percentile:g} wanted", distance=excess, unit="%")
 
     def _usual_ms(self, expected: ExpectedService) -> float | None:
-        return expected.latencies.quantile_ms(self.percentile / 100)
+        usual = expected.latencies
+        return usual.median_ms if self.percentile == 50 else usual.quantile_ms(self.percentile / 100)
 
     def _passes_since(
         self,

@@ -12,6 +12,8 @@ from runner.workload.history import ACKNOWLEDGED, ERROR, REFUSED, UNKNOWN, Strea
 
 STEADY_REQUESTS = 3
 _INSTANT_S = 1e-3
+_UNACKNOWLEDGED = bytes(outcome < ACKNOWLEDGED for outcome in range(256))
+_UNANSWERED = bytes(outcome < ACKNOWLEDGED and outcome not in (REFUSED, ERROR) for outcome in range(256))
 
 
 def service_start(spans: Iterable[tuple[Stream, float, float]], limit_ms: float) -> float:
@@ -45,9 +47,7 @@ def end_of_outage(stream: Stream, start: float, end: float, limit_ms: float, lea
 
 def failures(spans: Iterable[tuple[Stream, float, float]], *, may_reject: bool) -> Spans:
     """Return the times at which requests were not acknowledged. With ``may_reject``, a rejection is none."""
-    harmless = (REFUSED, ERROR) if may_reject else ()
-    table = bytes(outcome < ACKNOWLEDGED and outcome not in harmless for outcome in range(256))
-    periods = []
+    table, periods = _UNANSWERED if may_reject else _UNACKNOWLEDGED, []
     for stream, start, end in spans:
         first, stop = stream.from_(start), stream.from_(end)
         failed = stream.outcomes[first:stop].translate(table).ljust(stop - first, b"\1")
@@ -108,6 +108,8 @@ def _node_service_start(stream: Stream, start: float, end: float, limit_ms: floa
         return start
     # Include the request before the period: if it failed, service was first seen at the next one.
     for number in reversed(range(max(first - 1, 0), numbers.stop)):
+        if _is_served(stream.outcomes[number], limit_ms):
+            continue
         before = stream.outcomes[max(first, number - STEADY_REQUESTS) : number]
         is_outlier = sum(_is_served(outcome, limit_ms) for outcome in before) == STEADY_REQUESTS
         if not _is_served(stream.outcomes[number], inf if is_outlier else limit_ms):

@@ -22,7 +22,7 @@ from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvide
 from runner.evidence.findings.share import PercentField, names
 from runner.predicates.predicate import Predicate
 from runner.predicates.service import workload_coverage as rules
-from runner.predicates.service.overload_writes import DUPLICATES, LOSSES, with_overloads
+from runner.predicates.service.overload_writes import DUPLICATES, LOSSES, has_damage, with_overloads
 from runner.predicates.service.read_coverage import read_coverage, stale_reads, unread_since_fault
 from runner.records.cause import Cause
 from runner.workload.inclusion import inclusion
@@ -80,7 +80,7 @@ class WorkloadPredicate(Predicate):
             return Evidence(gaps=(Gap(text, "the workload starts once all nodes respond: check their logs"),))
         has_several = len(selected) > 1
         return [
-            replace(_labelled(self._checked(load, view), load.name, has_several), overall=self.whole_run)
+            _labelled(self._checked(load, view), load.name, has_several, overall=self.whole_run)
             for load in selected
         ]
 
@@ -93,7 +93,9 @@ class WorkloadPredicate(Predicate):
                 else "writes are read back at the end"
             )
             return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
-        evidence = replace(self.examine_load(load, view), overall=self.whole_run)
+        evidence = self.examine_load(load, view)
+        if evidence.overall != self.whole_run:
+            evidence = replace(evidence, overall=self.whole_run)
         if self.lookup == "find":
             evidence = rules.require_audit(evidence, load, view, every_node=self.whole_run)
         checked_span = (-inf, inf) if self.whole_run else (view.since, view.now.t)
@@ -131,6 +133,14 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
     def losses(self, load: WorkloadHistory, view: View) -> MissingWrites:
         """Return the missing writes that count."""
         return missing(load)
+
+    def is_clean(self, view: View) -> bool:
+        """Return True if no read-back lacks a write."""
+        return not any(
+            (load.read_back is not None and missing(load).lost) or has_damage(load, LOSSES)
+            for load in view.memory.loads.values()
+            if self.selects(load.name, is_register=bool(load.register))
+        )
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the acknowledged writes that a node lacks, or has with a wrong value."""
@@ -183,6 +193,12 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
     def duplicates(self, load: WorkloadHistory, view: View) -> Mapping[str, WritesByStream]:
         """Return the duplicates that count, by reader."""
         return duplicates(load)
+
+    def is_clean(self, view: View) -> bool:
+        """Return True if no read-back has a duplicate."""
+        return not any(
+            duplicates(load) or has_damage(load, DUPLICATES) for load in view.memory.loads.values()
+        )
 
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that were found more than once."""
@@ -420,7 +436,7 @@ def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
     return writes, *rules.per_fault("writes", writes_by_fault)
 
 
-def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
+def _labelled(evidence: Evidence, name: str, several: bool, *, overall: bool) -> Evidence:
     """Prefix the evidence's messages with the workload's name, and its coverage units too if ``several``."""
 
     def label(gap: Gap) -> Gap:
@@ -434,6 +450,7 @@ def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
     coverage = sorted(evidence.coverage, key=is_count_by_fault)
     return replace(
         evidence,
+        overall=overall,
         summary=f"{name}: {evidence.summary}" if evidence.summary else "",
         counterexample=f"{name}: {evidence.counterexample}" if evidence.counterexample else "",
         coverage=tuple(

@@ -42,6 +42,8 @@ def extended(
     caveats: Iterable[str] = (),
 ) -> Evidence:
     """Return the evidence with additions. New gaps come first, because they explain the existing ones."""
+    if not (coverage or gaps or caveats):
+        return evidence
     return replace(
         evidence,
         coverage=(*evidence.coverage, *coverage),
