@@ -27,6 +27,7 @@ SMALL = {
     "explore": "forgets-peers --budget 1 --jobs 1",
     "fault_rate": "1 --mix short",
     "first_difference": "heartbeats",
+    "first_node": "--times 1",
     "graph": "100",
     "jobs": "--trials 2 --only auto",
     "standard_gate": "etcd --nodes 1 --skip long",
