@@ -32,6 +32,7 @@ MAX_CACHED_CODES = 1 << 16
 SLOT_S = 0.1
 RELAY_S = 1.0
 """The interval at which agents report acknowledgements, which the runner relays to other hosts."""
+_FAILURE_WORDS = {"refused": "its port refuses the connection"}
 
 
 class Codes(dict[float, int]):
@@ -418,6 +419,11 @@ class WorkloadHistory:
     def key(self, stream: int, number: int) -> str:
         """Return the key that a request writes."""
         return f"{self.prefix}s{stream:04}n{number:09}"
+
+    def commonest_failure(self, nodes: Iterable[str]) -> str:
+        """Return the most frequent reason for these nodes' failed requests, in parentheses after a space."""
+        failures = sum((self.streams[node].failure_reasons for node in nodes), Counter[str]())
+        return "".join(f" ({_FAILURE_WORDS.get(text, text)})" for text, _ in failures.most_common(1))
 
     def late_s(self, nodes: Iterable[str], start: float, end: float) -> float:
         """Return the load generator's maximum delay for these nodes in an interval."""

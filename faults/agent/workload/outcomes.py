@@ -12,6 +12,7 @@ import json
 import operator
 import re
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 from faults.agent.protocol.excerpt import CUT, END, excerpt
@@ -31,7 +32,12 @@ _REFUSALS = frozenset(range(400, 500)) - {408}
 _MISSING = frozenset({404, 410})
 _MAX_ERROR_BYTES = 1 << 16
 """Maximum size of a JSON-RPC error in bytes; longer responses are not parsed to check for one."""
-_MAX_MESSAGE_LENGTH = 80  # characters of a node's message that are reported
+_MAX_VALUE_CHARS = 80
+MAX_REASON_CHARS = 300
+"""The characters of a node's message that are reported."""
+_AUTH_STATUSES = (401, 403)
+"""Their bodies may repeat the credentials, so they are not quoted."""
+_MESSAGE_KEYS = ("error", "errors", "message", "msg", "reason", "detail", "log", "raw_log", "error_message")
 _ERROR_MARKER = re.compile(rb'"(?:errors?"|(?:ok|success)"\s*:\s*false|result"\s*:\s*(?:null|false))')
 """Responses without a match need no parsing to rule out an error."""
 _NOT_FOUND = re.compile(
@@ -39,6 +45,7 @@ _NOT_FOUND = re.compile(
     r"|\b(key|tx|transaction)( \S+)? (not found|does not exist)"
 )
 _TIMED_OUT = re.compile("time|deadline")
+_TIMEOUT_WITHIN_CHARS = 145
 _NOT_IN_A_BLOCK = b'"timed out waiting for tx to be included in a block"'
 """CometBFT's error, with status 200 or 500, for a transaction that has entered its mempool."""
 _SERVER_ERRORS = range(500, 504)
@@ -96,7 +103,7 @@ class Accepted(str):
 
 def error_reason(text: str) -> str:
     """Mark a node's error message as an error response, unless it reports a time-out."""
-    return text if _TIMED_OUT.search(text) else ErrorResponse(text)
+    return text if _TIMED_OUT.search(text, 0, _TIMEOUT_WITHIN_CHARS) else ErrorResponse(text)
 
 
 def signature(why: str) -> str:
@@ -106,12 +113,31 @@ def signature(why: str) -> str:
     low" becomes "error 5: nonce # is too low". Return "" if the text does not begin with "error", or is as
     vague as "error: internal".
     """
-    code, _, message = why.partition(": ")
+    code, _, message = reason_template(why).partition(": ")
     if not code.startswith("error") or _VAGUE.fullmatch(why):
         return ""
-    without_excerpt_marks = message.replace(CUT, "").replace(END, "")
-    masked = _VARIABLE.sub("#", without_excerpt_marks)
-    return f"{code}: {masked[:_MAX_MESSAGE_LENGTH]}"
+    return f"{code}: {message[:_MAX_VALUE_CHARS]}"
+
+
+def reason_template(reason: str) -> str:
+    """Mask the words with a digit in the node's message, which follows the first colon."""
+    code, colon, message = reason.replace(CUT, "").replace(END, "").partition(": ")
+    return code + colon + _VARIABLE.sub("#", message)
+
+
+def _message_in(document: Any) -> str:
+    """Return the text of a JSON value: itself, its first item's, or that of a usual field for errors."""
+    for _ in range(3):
+        if isinstance(document, list):
+            document = next(iter(document), None)
+        if isinstance(document, Mapping):
+            document = next((document[key] for key in _MESSAGE_KEYS if document.get(key)), None)
+    return document if isinstance(document, str) else ""
+
+
+def _with_message(reason: str, message: str) -> str:
+    message = " ".join(message[: 4 * MAX_REASON_CHARS].split())
+    return f"{reason}: {excerpt(message, MAX_REASON_CHARS)}" if message and message not in reason else reason
 
 
 class Value:
@@ -139,7 +165,7 @@ class Value:
             actual = value if isinstance(value, str) else json.dumps(value)
         if actual in (expected, f'"{expected}"'):
             return DONE
-        return WRONG, f"the value is '{excerpt(actual, _MAX_MESSAGE_LENGTH)}', not '{expected}'"
+        return WRONG, f"the value is '{excerpt(actual, _MAX_VALUE_CHARS)}', not '{expected}'"
 
 
 def value_of(described: Mapping[str, Any]) -> Value | None:
@@ -166,6 +192,10 @@ class ResponseCondition:
         self.is_about_errors = json_path[:1] in (["error"], ["errors"])
         """Whether the condition checks the response's top-level error field."""
 
+    def message_in(self, answer: Any) -> str:
+        """Return the message that a parsed response has beside the value that is checked, if any."""
+        return _message_in(value_at(answer, self._json_path[:-1]))
+
     def mismatch(self, answer: Any, fill: Fill) -> str:
         """Check the condition against the parsed response ``answer``. Return "" if it holds.
 
@@ -184,7 +214,7 @@ class ResponseCondition:
             are_strings = type(value) is str and type(expected) is str
             holds = (are_numbers or are_strings) and _OPS[self._op](value, expected)
         path_text = _dotted(self._json_path) or "the response"
-        return "" if holds else f"{path_text} is {excerpt(json.dumps(actual), _MAX_MESSAGE_LENGTH)}"
+        return "" if holds else f"{path_text} is {excerpt(json.dumps(actual), MAX_REASON_CHARS)}"
 
 
 class ResponseClassifier:
@@ -229,25 +259,34 @@ class ResponseClassifier:
             if failure:
                 return failure
         if not succeeded:
-            return self._classify_failed_status(status)
+            return self._classify_failed_status(status, body)
         # The configured error fields report a failure unless they are absent, empty or zero.
         for json_path in self._errors:
             error = _as_number(value_at(document, json_path))
             if error:
-                reason = f"{_dotted(json_path)} is {excerpt(json.dumps(error), _MAX_MESSAGE_LENGTH)}"
+                reason = f"{_dotted(json_path)} is {excerpt(json.dumps(error), MAX_REASON_CHARS)}"
                 # An error refuses a write. For a lookup, it does not prove that the key is missing.
-                return (UNKNOWN, f"error: {reason}") if self._is_lookup else (REFUSED, reason)
+                if self._is_lookup:
+                    return UNKNOWN, f"error: {reason}"
+                return REFUSED, _with_message(reason, _message_in(value_at(document, json_path[:-1])))
         if self._success_condition is not None:
             mismatch = self._success_condition.mismatch(document, fill)
             if mismatch:
-                return REFUSED, mismatch
+                message = "" if self._is_lookup else self._success_condition.message_in(document)
+                return REFUSED, _with_message(mismatch, message)
         return DONE if self._value is None else self._value.compare(body, fill)
 
-    def _classify_failed_status(self, status: int) -> Outcome:
+    def _classify_failed_status(self, status: int, body: bytes) -> Outcome:
         """Classify an HTTP status other than 2xx as a definite refusal or an unknown outcome."""
         # For a lookup, only a "not found" status is definite; in JSON-RPC, that is about the endpoint.
         is_definite = status in _MISSING and not self._rpc if self._is_lookup else status in _REFUSALS
         reason = f"status {status}"
+        if not self._is_lookup and status not in _AUTH_STATUSES:
+            text = body[:_MAX_ERROR_BYTES].decode(errors="replace").strip()
+            with suppress(ValueError, RecursionError):
+                document = json.loads(text)
+                text = _message_in(document) or (text if document else "")
+            reason = _with_message(reason, "" if text.startswith("<") else text)  # not a proxy's HTML page
         kind = REFUSED if is_definite else UNKNOWN
         # Mark 500 to 503 as errors of the node, to distinguish them from time-outs such as 504.
         return kind, (ErrorResponse(reason) if status in _SERVER_ERRORS else reason)
@@ -296,12 +335,16 @@ class ResponseClassifier:
         fields = error if isinstance(error, Mapping) else {"message": error}
         code, message = fields.get("code"), fields.get("message", "failed")
         reason = f"error {code}: {message}" if code is not None else f"error: {message}"
-        if self._is_lookup and isinstance(fields.get("data"), str):
-            reason += f": {fields['data']}"
+        data = fields["data"] if isinstance(fields.get("data"), str) else ""
+        if self._is_lookup and data:
+            reason += f": {data}"
         # Only "not found" is definite for a lookup, and only an invalid JSON-RPC call for a write.
         is_definite = bool(_NOT_FOUND.search(reason)) if self._is_lookup else code in _INVALID_CALL_CODES
-        reason = excerpt(reason, _MAX_MESSAGE_LENGTH)
-        return (REFUSED, reason) if is_definite else (UNKNOWN, error_reason(reason))
+        is_timeout = _TIMED_OUT.search(reason, 0, _TIMEOUT_WITHIN_CHARS)
+        reason = excerpt(f"{reason}: {data}" if data and not self._is_lookup else reason, MAX_REASON_CHARS)
+        return (
+            (REFUSED, reason) if is_definite else (UNKNOWN, reason if is_timeout else ErrorResponse(reason))
+        )
 
 
 def _dotted(json_path: Sequence[str | int]) -> str:

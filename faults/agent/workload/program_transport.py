@@ -33,6 +33,7 @@ from faults.agent.workload.large_values import MAX_RESPONSE_BYTES
 from faults.agent.workload.outcomes import (
     ACCEPTED_ONLY,
     DONE,
+    MAX_REASON_CHARS,
     REFUSED,
     TWICE,
     UNKNOWN,
@@ -49,7 +50,6 @@ _NODE_ERROR = re.compile(rb"\s*(status 50[0-3]|error)")
 _RESTART_INTERVAL_S = 1.0
 """Minimum interval between starts of a program."""
 _MAX_OUTSTANDING = 100_000
-_MAX_REASON_LENGTH = 80  # characters of a reason that are reported
 _KEY_REQUIRED = ClientFailure("a program that replies 'accepted' must begin every reply with the key")
 _SEND_REPLIES: Mapping[bytes, str] = {b"refused": REFUSED, b"unknown": UNKNOWN}
 _FIND_REPLIES: Mapping[bytes, str] = {b"missing": REFUSED, b"twice": TWICE, b"unknown": UNKNOWN}
@@ -266,7 +266,7 @@ class ProgramTransport:
             return self._compare(key, detail) if self._compare else DONE
         kind = self._other_replies.get(status)  # None for an unrecognised status
         raw_reason = detail if kind else b"it said: " + reply
-        reason = excerpt(raw_reason.decode(errors="replace").strip(), _MAX_REASON_LENGTH)
+        reason = excerpt(raw_reason.decode(errors="replace").strip(), MAX_REASON_CHARS)
         if not reason:
             reason = status.decode(errors="replace")
         if kind == UNKNOWN and _NODE_ERROR.match(detail):

@@ -17,6 +17,7 @@ from faults.agent.workload.outcomes import (
     ErrorResponse,
     Outcome,
     Pooled,
+    reason_template,
 )
 from faults.agent.workload.transports import Transport
 
@@ -24,6 +25,7 @@ _MAX_PER_TICK = 100
 """Maximum overdue requests sent per tick, so that responses are read in between."""
 _MAX_REASONS = 20
 """Maximum distinct reasons reported in full; a node may vary its message with every request."""
+_MAX_EXAMPLES = 1000
 
 
 class Stream:
@@ -69,6 +71,8 @@ class Stream:
         """Kind of failure → reason → request numbers."""
         self._causes: dict[str, list[int]] = {}
         """The ``cause`` of a typed reason → request numbers."""
+        self._examples: dict[str, str] = {}
+        """The template of a reason → its first example, which stands for those with other keys."""
         self.transport: Transport
 
     @property
@@ -107,6 +111,9 @@ class Stream:
             self._causes.setdefault(reason.cause, []).append(number)
         # Every definite failure is reported as refused, even that of a request that was never sent.
         reasons = self._failures.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
+        if len(self._examples) >= _MAX_EXAMPLES:
+            self._examples.clear()
+        reason = self._examples.setdefault(reason_template(reason), reason)
         # Once there are too many distinct reasons, drop the details that follow the colon.
         if reason not in reasons and len(reasons) >= _MAX_REASONS:
             reason = reason.partition(":")[0]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from dataclasses import replace
 from math import ceil, inf
 
@@ -26,7 +25,6 @@ RECOVERY_HOLD_S = 5.0
 LIVE_MARGIN_S = 1.0
 """A run in progress waits this much longer: its verdict may open the window later, and close it earlier."""
 MAX_TIE_DEPTH = 2
-_FAILURE_WORDS = {"refused": "its port refuses the connection"}
 
 
 class RunningUp(Up):
@@ -100,13 +98,12 @@ class EachServes(Serves):
             return Evidence(pending=Gap("too few requests were due yet", "increase the workload's 'rate'"))
         if not any(requests.acknowledged for requests in recent.values()):
             remedy = unacknowledged_remedy(load, view)
-            failures = sum((load.streams[node].failure_reasons for node in recipients), Counter[str]())
-            commonest = "".join(f" ({_FAILURE_WORDS.get(text, text)})" for text, _ in failures.most_common(1))
+            commonest = load.commonest_failure(recipients)
             return Evidence(counterexample=f"no node acknowledges a request{commonest}", remedy=remedy)
         nodes: dict[str, NodeEvidence] = {
             node: (Observed.MATCH, "responds to requests")
             if requests.acknowledged or requests.rejected == requests.due
-            else (Observed.MISMATCH, "responds to no request")
+            else (Observed.MISMATCH, f"responds to no request{load.commonest_failure([node])}")
             for node, requests in recent.items()
         }
         read_only = [node for node, requests in recent.items() if not requests.acknowledged]

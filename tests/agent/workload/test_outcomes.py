@@ -8,6 +8,7 @@ import pytest
 from faults.agent.workload.lookup_controls import Control, Lookup
 from faults.agent.workload.outcomes import DONE, RefusingExit, ResponseClassifier
 from faults.agent.workload.read_after_write import Reads
+from faults.agent.workload.request_stream import Stream
 
 VALUE = {"value": {"place": ["value"], "text": "$word"}}
 CODE = {"errors": [["result", "code"]]}
@@ -54,6 +55,45 @@ def test_an_error_in_a_200_response_is_not_an_acknowledgement(described, body, o
 )
 def test_a_lookup_distinguishes_a_missing_key_a_wrong_value_and_a_failed_request(described, body, outcome):
     assert classify(described, body, finding=True) == outcome
+
+
+LONG = "TX rejected: transaction " + "ab12" * 16 + " has 226 fees, which is under the required amount of 900"
+RPC_ERROR = {"code": -32603, "message": "Internal error", "data": "mempool is full"}
+CHECKED = {"result": {"code": 2, "log": "bad nonce"}}
+
+
+@pytest.mark.parametrize(
+    ("described", "status", "body", "reason"),
+    [
+        ({}, 400, '{"error": "nonce too low"}', "status 400: nonce too low"),
+        ({}, 503, '{"errors": [{"message": "read-only"}]}', "status 503: read-only"),
+        ({}, 429, "slow\ndown\n", "status 429: slow down"),
+        ({}, 502, "<html>Bad Gateway</html>", "status 502"),
+        ({}, 400, "{}", "status 400"),
+        ({}, 401, "wrong password hunter2", "status 401"),
+        ({"rpc": True}, 200, json.dumps({"error": {"code": -26, "message": LONG}}), f"error -26: {LONG}"),
+        ({}, 200, json.dumps({"error": RPC_ERROR}), "error -32603: Internal error: mempool is full"),
+        (CODE, 200, json.dumps(CHECKED), "result.code is 2: bad nonce"),
+        (
+            {"ok": {"place": ["result", "code"], "op": "==", "value": 0}},
+            200,
+            json.dumps(CHECKED),
+            "result.code is 2: bad nonce",
+        ),
+    ],
+)
+def test_a_rejected_write_has_the_reason_that_the_node_gave(described, status, body, reason):
+    assert ResponseClassifier(described).judge(status, body.encode())[1] == reason
+
+
+def test_reasons_that_differ_only_in_keys_are_counted_together():
+    stream = Stream("n1", 0, "st", first=0.0, every=1.0, timeout=1.0)
+    for number in range(50):
+        stream.done((0, number), 0.0, ("refused", f"status {400 + number // 49}: key k{number} is too long"))
+    assert stream.report()["refused"] == {
+        "status 400: key k0 is too long": "0-48",
+        "status 401: key k49 is too long": "49",
+    }
 
 
 def test_cometbft_transaction_that_waits_in_the_mempool_is_accepted():

@@ -8,6 +8,7 @@ from functools import partial
 from time import monotonic
 from typing import Any
 
+from faults.agent.protocol.excerpt import excerpt
 from faults.agent.queries.model import HttpQuery, read_request
 from faults.agent.worker.event_loop import MonitorLoop
 from faults.agent.worker.node_registry import WatchedNodes
@@ -15,12 +16,19 @@ from faults.agent.workload import number_ranges
 from faults.agent.workload.connection_pool import Pool
 from faults.agent.workload.keys import Key, stream_prefix
 from faults.agent.workload.large_values import MAX_RESPONSE_BYTES
-from faults.agent.workload.outcomes import DONE, REFUSED, UNKNOWN, Outcome, ResponseClassifier, signature
+from faults.agent.workload.outcomes import (
+    DONE,
+    REFUSED,
+    UNKNOWN,
+    Outcome,
+    ResponseClassifier,
+    reason_template,
+)
 from faults.agent.workload.overload.ramp import Ramp
 from faults.agent.workload.transports import Done, Transport
 
 _VALUE_INTERVAL_S = 0.1
-_MAX_REASONS = 20
+_MAX_REASONS, _MAX_REASON_CHARS = 20, 100
 _MAX_ERROR_BYTES = 1024
 """A longer response to a read call is no error, so it is not parsed."""
 
@@ -39,7 +47,7 @@ class Outcomes:
         if outcome is DONE:
             self.acked.append(number)
             return
-        reason = signature(outcome[1]) or outcome[1]
+        reason = excerpt(reason_template(outcome[1]), _MAX_REASON_CHARS)
         is_listed = reason in self._reasons or len(self._reasons) < _MAX_REASONS
         self._reasons[reason if is_listed else "other reasons"] += 1
 
