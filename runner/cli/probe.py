@@ -67,14 +67,15 @@ def probe(
 ) -> None:
     """Start or connect to a network, and show each request, response and extracted fact.
 
-    No fault is injected. Each workload sends one write and reads it back. For a missing fact, the nearest
-    path in the response is suggested. Credentials are redacted.
+    No fault is injected. Each workload sends a write to each node, and reads one back from each. For a
+    missing fact, the nearest path in the response is suggested. Credentials are redacted.
 
     A write is tried up to three times per node, and a key that was never sent must not be found. For a client
     program, only the outcome is shown. Groups with 'waits' are not probed by default.
 
     With --json, the output is {ok, requests, problems, advice}. Each request has node, role, request, status,
-    response, facts, missing (a reason and a suggestion for each fact), outcome, error and ok.
+    response, facts, missing (a reason and a suggestion for each fact), outcome, error, ok, and
+    declined (only other nodes accepted the write).
     """
     from runner.engine.probe import session
     from runner.reports.probe_report import format_probe

@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 
 from runner.engine.probe.exchange import Exchange
+from runner.records.log_templates import log_template
 from runner.reports.formatting import Paint, clean, count, format_names, truncate
 
 _RESPONSE_CHARS = 600
@@ -41,8 +42,10 @@ def _group_sections(exchanges: Sequence[Exchange], *, keep_nodes_apart: bool) ->
         sections.setdefault((exchange.role, exchange.node), []).append(exchange)
     sections_by_result: dict[str, list[list[Exchange]]] = {}
     for (role, node), section in sections.items():
-        # Results are equal if they have the same errors, fact names and missing facts. Values may differ.
-        results = [(item.error, list(item.facts), item.missing) for item in section]
+        # Equal results may differ in the values of facts, and in the numbers of an outcome.
+        results = [
+            (item.error, log_template(item.outcome), list(item.facts), item.missing) for item in section
+        ]
         # The key is text, because the results are not hashable.
         group_key = repr((role, node if keep_nodes_apart else results))
         sections_by_result.setdefault(group_key, []).append(section)
@@ -54,7 +57,14 @@ def _summary_line(exchanges: Sequence[Exchange], paint: Paint) -> str:
     failed = sum(not exchange.ok for exchange in exchanges)
     nodes = {exchange.node for exchange in exchanges}
     total = f"{count(len(exchanges), 'request')} to {count(len(nodes), 'node')}"
-    return paint(f"problems in {failed} of {total}", "red") if failed else paint(f"ok: {total}", "green")
+    if failed:
+        return paint(f"problems in {failed} of {total}", "red")
+    if declining := dict.fromkeys(exchange.node for exchange in exchanges if exchange.declined):
+        text = (
+            f"{total}: {format_names(declining)} accepted no write, which is right only for a read-only node"
+        )
+        return paint(clean(text), "yellow")
+    return paint(f"ok: {total}", "green")
 
 
 def _differing_facts(shown: Sequence[Exchange], others: Sequence[Sequence[Exchange]]) -> list[str]:
@@ -86,6 +96,7 @@ def _lines(exchange: Exchange, paint: Paint, *, full: bool) -> Iterator[str]:
         hint = f"; did you mean '{missing.suggestion}'?" if missing.suggestion else ""
         yield paint(clean(f"    {name} is missing: {missing.reason}{hint}"), "red")
     if exchange.outcome:
-        yield clean(f"    {exchange.outcome}")
+        text = clean(f"    {exchange.outcome}")
+        yield paint(text, "yellow") if exchange.declined else text
     if exchange.error:
         yield paint(clean(f"    error: {exchange.error}"), "red")

@@ -41,6 +41,8 @@ DEFECTS = {
     "slow": "responses take VALUE seconds",
     "status": "responses have HTTP status VALUE",
     "error": "responses are error objects with HTTP status 200",
+    "reject": "writes are rejected with status 400 and the reason VALUE",
+    "unborn": "the height is -1 until the first write",
     "large": "responses are padded with VALUE bytes",
     "lose": "one key in VALUE is lost (default: every key)",
     "stale": "writes to other nodes become visible after VALUE seconds",
@@ -110,6 +112,8 @@ class Node:
 
     def tip(self) -> int:
         """Return the height of the latest block."""
+        if self.defect("unborn") is not None and not self._records("writes"):
+            return -1
         if self.defect("halt") is None:
             self._slot = int(self._now() / SLOT_S) + 2
         return self._slot - self._empty(self._slot)
@@ -149,6 +153,8 @@ class Node:
             if tip - int(self.defect("prune") or tip) <= height <= tip and not self._empty(height):
                 return 200, {**self._point(height), "keys": [k for k, _, h in self._writes() if h == height]}
         if route == "kv" and method != "GET":
+            if reason := self.defect("reject"):
+                return 400, {"error": reason}
             self._append("writes", [key, body, tip + 2, self.name, self._now()])
             return 200, {"ok": True}
         if route == "kv" and (values := [value for k, value, _ in self._writes() if k == key]):

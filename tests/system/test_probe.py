@@ -44,7 +44,25 @@ def test_probe_of_a_correct_scenario_shows_its_facts_and_reads_back_its_writes(s
     assert block["request"].endswith(f"/block/{block['facts']['finalized'][0]}")
     assert derived["facts"] == {"tall": True}
     roles = ["keys send", "keys find", "keys find control", "blocks send", "blocks find"]
-    assert [request["role"] for request in requests[6:]] == roles
+    tried = [(request["role"], request["node"]) for request in requests[6:]]
+    assert sorted(tried) == sorted((role, node) for role in roles for node in ("n1", "n2"))
+
+
+def test_probe_quotes_a_later_node_that_rejects_writes_and_waits_for_the_first_block(scenario):
+    text = """
+  observe:
+    - {http: /status, timeout: 10s, facts: {height: height}}
+    - {http: /block/$height, timeout: 10s, facts: {finalized: [height, hash]}}
+workload: {send: {http: /kv/$key, method: PUT, ports: {api: 8000}}}
+"""
+    file = scenario(text, network=mock_node.nodes("reject=nonce too low@n2", "unborn", count=2))
+    done = seatrial("probe", str(file), "--json", within_s=280)
+    assert done.code == 0, done
+    requests = json.loads(done.out)["requests"]
+    [declined] = [request for request in requests if request["declined"]]
+    assert (declined["node"], "nonce too low" in declined["outcome"]) == ("n2", True)
+    blocks = [request for request in requests if "/block/" in request["request"]]
+    assert [request["status"] for request in blocks] == [None, None, 200, 200]
 
 
 def test_probe_explains_scenario_mistakes_without_revealing_credentials(scenario, monkeypatch):

@@ -38,6 +38,8 @@ class Exchange:
     error: str = ""
     facts: Mapping[str, Any] = field(default_factory=dict)
     missing: Mapping[str, MissingFact] = field(default_factory=dict)
+    declined: bool = False
+    """Whether the node failed a request that another node served, as a read-only replica may."""
 
     @property
     def ok(self) -> bool:

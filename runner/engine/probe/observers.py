@@ -17,6 +17,7 @@ from runner.observers.observer import InvalidResponse, Reading
 from runner.observers.path_hints import explain_missing, nearest_series
 
 _ROLE = "observe"
+NO_BLOCK = "not sent: the chain has no block yet"
 _BLOCKS_BACK = 4
 """How many heights a query by height tries, because a slot may be empty."""
 
@@ -41,6 +42,12 @@ class ObserverProbe:
         ]
         results = self._send(without_height)
         pending = [(query, entry) for query, entry in queries if entry and query.is_by_height]
+        results |= {
+            query.key: replace(exchange_of(_ROLE, entry, {}), outcome=NO_BLOCK)
+            for query, entry in pending
+            if self._height(query, 0) < 0
+        }
+        pending = [(query, entry) for query, entry in pending if query.key not in results]
         for blocks_back in range(_BLOCKS_BACK):
             results |= self._send(
                 [(query, entry, self._height(query, blocks_back)) for query, entry in pending]

@@ -15,7 +15,7 @@ from runner.engine.preflight import PreflightError
 from runner.engine.probe.advice import gate_advice
 from runner.engine.probe.client import ProbeClient
 from runner.engine.probe.exchange import Exchange
-from runner.engine.probe.observers import ObserverProbe
+from runner.engine.probe.observers import NO_BLOCK, ObserverProbe
 from runner.engine.probe.workloads import WorkloadProbe
 from runner.engine.run import RunOptions, plan_of
 from runner.engine.stop_signals import Stop
@@ -158,7 +158,8 @@ def _exchanges(
     progress: Callable[[str], None],
 ) -> Iterator[Exchange]:
     """Probe the observers, then each workload. Raises NetworkError if a node is not ready."""
-    yield from _observe(client, nodes, wait_s)
+    observed = _observe(client, nodes, wait_s)
+    yield from observed
     if unready := _unready(client, nodes):
         raise NetworkError(grouped(unready))
     for workload in scenario.workload:
@@ -166,6 +167,9 @@ def _exchanges(
             f"workload '{workload.name}': sending a write" + (" and reading it back" if workload.find else "")
         )
         yield from WorkloadProbe(client, workload, Path(scenario.folder), wait_s).exchanges(nodes)
+    if scenario.workload and any(exchange.outcome == NO_BLOCK for exchange in observed):
+        again = zip(observed, _observe(client, nodes, wait_s), strict=False)  # the writes have made blocks
+        yield from (replace(new, role="observe again") for old, new in again if old.outcome == NO_BLOCK)
 
 
 def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) -> list[Exchange]:

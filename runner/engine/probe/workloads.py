@@ -1,4 +1,4 @@
-"""Sends one write of a workload, reads it back, and checks that a key that was never sent is not found.
+"""Sends a write to each node, reads one back from each, and checks that a key that was never sent is absent.
 
 HTTP requests and commands are sent directly, so that their responses can be shown. Client programs and block
 readers exist only in the load generator, which reports just the outcome.
@@ -37,6 +37,7 @@ from runner.workload.config import Workload
 
 _SEED = 0
 _RETRY_S = 1.0
+_MIN_SCAN_S = 5.0
 _SEND_ROUNDS = 3
 _REGISTER_EVERY_S = 0.02
 _SEND_ONCE_EVERY_S = 1e6
@@ -49,6 +50,15 @@ Request = Mapping[str, Any]
 def _narrowed(targets: Sequence[str], probed: Sequence[str]) -> Sequence[str]:
     """Return the targets that are among the probed nodes, or else only the first target."""
     return [node for node in targets if node in probed] or targets[:1]
+
+
+def _new_prefix() -> str:
+    return f"st{secrets.token_hex(3)}"
+
+
+def _declined(exchange: Exchange) -> Exchange:
+    """Turn a failure into a remark, because another node served the same request."""
+    return exchange if exchange.ok else replace(exchange, outcome=exchange.error, error="", declined=True)
 
 
 def _fill_placeholders(request: Request, fill: Callable[[str], str], number: int) -> dict[str, Any]:
@@ -70,7 +80,7 @@ class WorkloadProbe:
         self._client, self._load = client, load
         live = client.live
         self._requests = WorkloadRequests(live.driver, folder)
-        self._prefix = f"st{secrets.token_hex(3)}"  # the key of an earlier probe must not match
+        self._prefix = _new_prefix()  # the key of an earlier probe must not match
         self._words = RandomWords(_SEED)  # the random text for the requests' placeholders
         self._timeout_s = load.timeout.seconds(live.driver.network.units)
         self._within_s = wait_s or load.within.seconds(live.driver.network.units)
@@ -82,12 +92,14 @@ class WorkloadProbe:
         self._events: list[Mapping[str, Any]] = []
         """The events of the load generator's current workload."""
         live.loads.on_other_event = self._events.append
+        self._deadline = 0.0
+        """When the retries of the present step end. All nodes share it."""
 
     def exchanges(self, nodes: Sequence[str]) -> Iterator[Exchange]:
-        """Try out the workload: send one write and read it back. Yield each request with its result.
+        """Try out the workload: send a write to each node, and read one back. Yield each request's result.
 
-        The write is read back with each lookup that the workload defines, ``read`` and ``find``. The
-        workload's targets that are among ``nodes`` are preferred.
+        The write is read back with each lookup that the workload defines, ``read`` and ``find``. Only the
+        workload's targets that are among ``nodes`` are tried, or else its first target.
         """
         load, select = self._load, self._client.live.loads.select_nodes
         # ``to`` selects the nodes for writes, ``at`` those for ``find``, ``read_at`` those for ``read``.
@@ -95,41 +107,53 @@ class WorkloadProbe:
         finders = _narrowed(select(load.at), nodes)
         readers = _narrowed(select(load.read_at or load.at), nodes)
         if load.register:
-            yield from self._probe_register(senders[0])
+            self._start_step()
+            by_node = [list(self._probe_register(node)) for node in senders]
+            works = any(all(exchange.ok for exchange in own) for own in by_node)
+            yield from (_declined(exchange) if works else exchange for own in by_node for exchange in own)
             return
         number, attempts = self._write(senders)
         yield from attempts
         if number is None:  # no write was acknowledged
             return
-        # Read from the last node, which is the least likely to be the one that accepted the write.
         if load.read:
-            request = {"node": readers[-1], **self._requests.build(load.read, readers[-1])}
-            yield from self._read_back("read", request, number)
+            self._start_step()
+            for node in readers:
+                request = {"node": node, **self._requests.build(load.read, node)}
+                yield from self._read_back("read", request, number)
         if load.find:
-            request = self._requests.read_back_request(load, finders[-1])
-            if load.find.by_height:
-                yield from self._find_in_blocks(request, number)
-            else:
-                yield from self._read_back("find", request, number)
+            self._start_step()
+            for node in finders:
+                request = self._requests.read_back_request(load, node)
+                if load.find.by_height:
+                    yield from self._find_in_blocks(request, number)
+                else:
+                    yield from self._read_back("find", request, number)
+
+    def _start_step(self) -> None:
+        self._deadline = self._client.live.clock.now() + self._within_s
+
+    def _left_s(self) -> float:
+        return self._deadline - self._client.live.clock.now()
 
     def _probe_register(self, node: str) -> Iterator[Exchange]:
         """Run a register workload at one node until its requests are shown to work, or time runs out.
 
         Yield the result of each request that it defines: the write (``send``), the read and compare-and-swap.
         """
-        request, clock = self._requests.send_request(self._load, node), self._client.live.clock
+        self._prefix = _new_prefix()  # the registers begin empty
+        request = self._requests.send_request(self._load, node)
         requests_by_step = {
             "send": request,
             "read": request["register"]["read"],
             "cas": request["register"]["cas"],
         }
-        deadline = clock.now() + self._within_s
         with self._generator(streams=[{**request, "node": node, "stream": 0}], every=_REGISTER_EVERY_S):
             while True:
                 self._client.pause(_RETRY_S)
                 results = [event["nodes"][node] for event in self._events]
                 problems = register_problems(results, has_cas=bool(requests_by_step["cas"]))
-                if not problems or clock.now() > deadline:
+                if not problems or self._left_s() < 0:
                     break
         for step, step_request in requests_by_step.items():
             if step_request:
@@ -139,28 +163,32 @@ class WorkloadProbe:
                 )
 
     def _write(self, senders: Sequence[str]) -> tuple[int | None, list[Exchange]]:
-        """Try the senders in turn until one acknowledges a write; return that write's number and exchange.
+        """Send a write to each sender; return the number of the first acknowledged one, and the exchanges.
 
-        Followers and starting nodes may refuse, so there are several rounds. If all fail, return None and
-        each sender's last failure.
+        Starting nodes may refuse, so those that fail get several rounds.
         """
-        numbers, failures = count(), {}
-        for _ in range(_SEND_ROUNDS):
-            for node, number in zip(senders, numbers, strict=False):
+        numbers, acknowledged, exchanges = count(), [], {}
+        pending = senders
+        for attempt in range(_SEND_ROUNDS):
+            if attempt and pending:
+                self._client.pause(_RETRY_S)
+            for node, number in zip(pending, numbers, strict=False):
                 request = {"node": node, **self._requests.send_request(self._load, node)}
                 exchange, (kind, reason) = self._send("send", request, number)
                 if kind == ACKED:
-                    return number, [replace(exchange, outcome="acknowledged")]
-                failures[node] = replace(exchange, error=f"not acknowledged: {reason}")
-            self._client.pause(_RETRY_S)
-        return None, list(failures.values())
+                    acknowledged.append(number)
+                    exchanges[node] = replace(exchange, outcome="acknowledged")
+                else:
+                    exchanges[node] = replace(exchange, error=f"not acknowledged: {reason}")
+            pending = [node for node in pending if not exchanges[node].ok]
+        if not acknowledged:
+            return None, list(exchanges.values())
+        return acknowledged[0], [*map(_declined, exchanges.values())]
 
     def _read_back(self, step: str, request: Request, number: int) -> Iterator[Exchange]:
         """Read a write back until it is found, then check that a key that was never sent is not found."""
-        clock = self._client.live.clock
-        deadline = clock.now() + self._within_s
         exchange, (kind, reason) = self._send(step, request, number)
-        while kind != ACKED and clock.now() < deadline:
+        while kind != ACKED and self._left_s() > 0:
             self._client.pause(_RETRY_S)
             exchange, (kind, reason) = self._send(step, request, number)
         if kind != ACKED:
@@ -180,7 +208,9 @@ class WorkloadProbe:
         therefore sent again, so that the exchange can show a request and its response.
         """
         kind, reason = self._find_with_generator(
-            number, self._within_s, walks=[{**request, "from": self._first_height}]
+            number,
+            max(self._left_s(), min(self._within_s, _MIN_SCAN_S)),
+            walks=[{**request, "from": self._first_height}],
         )
         first_request = self._first_block_request(request)
         exchange = exchange_of(
