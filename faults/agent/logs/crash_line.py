@@ -7,6 +7,7 @@ import re
 from collections.abc import Sequence
 
 from faults.agent.logs import container_logs, crash_reports
+from faults.agent.logs.usage_text import BAD_OPTION, are_usage
 from faults.agent.logs.word_search import Words
 from faults.agent.protocol.excerpt import excerpt
 
@@ -34,14 +35,16 @@ _MAX_CHARS = 300
 
 def crash_line(path: str, start: int = 0) -> str:
     """Return the last fatal line after byte ``start`` of a log, or "" if there is none."""
-    return _search(_since(path, start, _TAIL_BYTES).split(b"\n"), FATAL)
+    return excerpt(_last_fatal(_without_usage(path, start), FATAL), _MAX_CHARS)
 
 
 def last_words(path: str, start: int = 0) -> str:
-    """Return the last line after byte ``start`` of a log, preceded by an error that came just before it."""
-    raw_lines = [line for line in _since(path, start, _TAIL_BYTES).split(b"\n") if line.strip()]
-    lines = [line.strip() for line in _decoded(raw_lines[-_LAST_LINES:]) if line.strip()]
-    errors = [line for line in lines if _ERROR.search(line, 0, _MAX_CHARS)]
+    """Return the last line after byte ``start`` of a log, preceded by an error that came just before it.
+
+    A usage text does not count.
+    """
+    lines = [line.strip() for line in _without_usage(path, start) if line.strip()][-_LAST_LINES:]
+    errors = [line for line in lines if _ERROR.search(line, 0, _MAX_CHARS) or BAD_OPTION.match(line)]
     return " … ".join(excerpt(line, _MAX_CHARS) for line in dict.fromkeys([*errors[-1:], *lines[-1:]]))
 
 
@@ -66,6 +69,13 @@ def dead_thread_line(path: str, start: int) -> str:
         if is_rust_panic or crash_reports.is_report(crash_reports.THREAD, line):
             return excerpt(line.strip(), _MAX_CHARS)
     return ""
+
+
+def _without_usage(path: str, start: int) -> list[str]:
+    """Return the lines since ``start`` that are not in a usage text; its first line if there is no other."""
+    lines = [line.rstrip() for line in _decoded(_since(path, start, _TAIL_BYTES).split(b"\n"))]
+    others = [line for line, is_usage in zip(lines, are_usage(lines)) if not is_usage]
+    return others if any(others) else [line for line in lines if line][:1]
 
 
 def _line_at(data: bytes, at: int) -> bytes:

@@ -18,6 +18,7 @@ from tests.builders.journals import Journal, World, expect, names, scenario
         ("d: a.cpp:3: Assertion `tip' failed.", "d: a.cpp:3: Assertion `tip' failed."),
         ("2026-01-01T00:00:00Z stderr F \x1b[31mFATAL\x1b[0m disk\n", "FATAL disk"),
         ("INFO all is well\n", ""),
+        ("no such flag: -x\nUsage:\n  -level  one of INFO and FATAL\n", ""),
         ("[Warning] caught an error: code 7, fatal: 0\n", ""),
     ],
 )
@@ -43,6 +44,11 @@ def test_full_log_excerpt_keeps_its_first_and_last_lines_and_drops_the_middle():
         ("opening\ndata directory is in use\n\n", "data directory is in use"),
         ("[ERROR] no lock\nclosing\nbye\n", "[ERROR] no lock … bye"),
         ("failed to dial\n" + "block\n" * 9, "block"),
+        ("no peers are set\nUsage of node:\n" + "  -a  cannot be empty\nMore:\n" * 9, "no peers are set"),
+        ("usage: node [-h]\n  [-a]\nnode: error: -a is required\n", "node: error: -a is required"),
+        ("unknown flag `x'\nUse btcd -h to show usage\n", "unknown flag `x'"),
+        ("Usage: node DIR\n  -a  all\n", "Usage: node DIR"),
+        ("Usage: node DIR\n12:00:00 started\nbye\n", "bye"),
     ],
 )
 def test_the_last_words_are_those_of_the_present_process(tmp_path, log, expected):
