@@ -14,7 +14,7 @@ Level = Literal["error", "warning", "other"]
 WORDS = (
     *("err", "eror", "crit", "crt", "fata", "ftl", "severe", "pani", "emerg", "alert", "warn", "wrn"),
     *("e[00", "w[00", "e0000 ", "w0000 ", "f0000 ", "0 e ", "0 w ", "0 c ", "0\te ", "0\tw ", "0 # "),
-    *('level":00', 'level": 00'),
+    *('level":00', 'level": 00', '"s":"e"', '"s":"w"', '"s":"f"', "[e:00", "[w:00"),
 )
 """Every error or warning line contains one of these, in the sense of ``word_search.Words``."""
 _NAMES: Mapping[Level, str] = {
@@ -36,6 +36,7 @@ _INITIAL = re.compile(
     r"|([IWEF])\d{4,8} [\d:.]+ +\w+ \S+\] "  # glog
     r"|[\d/-]{8,10} [\d:.]{8,}\s([TDINWEC]) (?:\| )?"  # capnslog, Monero
     r"|\d+:[A-Z] \d\d \w{3} \d{4} [\d:.]+ ([#*.-]) "  # Redis
+    r"|\[([EWIDS]):\d[^\]]*\] (?:\(\S*\) )?"  # the log files of bcoin and hsd
 )
 _LEVEL_NAME = re.compile(rf"(?<![\w./=-])(?:{'|'.join(_LEVELS)})(?![\w./=])", re.IGNORECASE)
 _TIME = re.compile(r"\d:\d\d|\d{10}")
@@ -105,6 +106,8 @@ def _structured(fields: Mapping[str, Any]) -> Entry | None:
     level = next((_LEVELS[name] for name in names if name in _LEVELS), None)
     if level is None and isinstance(number := fields.get("level"), int):
         level = "error" if number >= _PINO_ERROR else "warning" if number >= _PINO_WARNING else "other"
+    if level is None and "ctx" in fields and "s" in fields:  # MongoDB
+        level = _INITIALS.get(str(fields["s"]), "other")
     if level is None:
         return None
     texts = (fields.get(key) for key in _MESSAGE_KEYS)

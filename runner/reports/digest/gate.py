@@ -13,7 +13,7 @@ from runner.records.log_templates import log_template
 from runner.records.verdict import Verdict, VerdictError
 from runner.records.verdict_file import read_verdict
 from runner.reports.digest import candidate, comparisons, extra_trials, omissions, waiver_changes
-from runner.reports.digest.log_quote import log_quotes
+from runner.reports.digest.log_quote import log_quotes, passing_repeat
 from runner.reports.digest.model import Detail, Digest, Item, Mark, Record
 from runner.reports.digest.run import run_digest
 from runner.reports.digest.violation import causes_of, distinct_violations
@@ -141,10 +141,10 @@ def trial_name(trial: Record) -> str:
     return f"{trial['series']} {'undisturbed ' if trial['undisturbed'] else ''}{trial['number']}"
 
 
-def trial_items(trial: Record, folder: Path | None) -> list[Item]:
+def trial_items(trial: Record, folder: Path | None, previous: Path | None = None) -> list[Item]:
     """Return what made a trial fail or stay inconclusive."""
     if verdict := _stored_verdict(trial, folder):
-        items = run_digest(verdict, log_quotes(verdict, _run_folder(trial, folder))).items
+        items = run_digest(verdict, log_quotes(verdict, _run_folder(trial, folder), previous)).items
         is_violated = trial["verdict"] == "violated"
         return [
             one for one in items if one.mark in ((Mark.FAILED, Mark.WARNING) if is_violated else _FAILURES)
@@ -195,7 +195,7 @@ def _failures(gate: Record, folder: Path | None) -> Iterator[Item]:
         status = " (inconclusive)" if first["verdict"] == "inconclusive" else status
         items = [
             replace(one, text=f"{trial_name(first)}{status}: {one.text}")
-            for one in trial_items(first, folder)
+            for one in trial_items(first, folder, passing_repeat(gate, first, folder))
         ]
         yield from items[:-1]
         same = [Detail("same in", [abbreviate([*map(trial_name, others)], 6)])] if others else []

@@ -20,6 +20,8 @@ ZONE_STEP_S = 900
 """Time zones differ by multiples of this, so a timestamp modulo this period needs no zone or date."""
 SLACK_S = 1.0
 """Timestamps may be truncated to seconds, or slightly out of order."""
+TICK_S = 0.004
+"""A time difference that survives the rounding of a report's times."""
 _PREFIX_CHARS = 100
 
 
@@ -53,6 +55,10 @@ class LogClock:
             _, start, end = self.growth[index]
             stamped = self._time_from_timestamp(line, start)
             t = stamped if stamped is not None and start <= stamped <= end else (start + end) / 2
+            # A restart in that interval separates the lines of two processes.
+            for size, started_at in self.starts:
+                if start <= started_at <= end:
+                    t = max(t, started_at) if offset >= size else min(t, started_at - TICK_S)
         else:
             # ``starts`` has (log size, time). Find the node's last start before the line.
             start_count = bisect_right(self.starts, (offset, inf))

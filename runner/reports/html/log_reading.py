@@ -14,6 +14,7 @@ from runner.redaction import IN_LOGS, MASK, REGISTRY
 from runner.redaction.log_files import UNREDACTED
 from runner.reports.formatting import clean
 from runner.reports.html.log_clock import LogClock
+from runner.reports.html.log_context import LogContext
 from runner.state.occurrences import Event
 
 MAX_LINE_CHARS = 500
@@ -38,13 +39,14 @@ class NodeLogs:
         self._epoch = 0.0
         self._clocks: dict[str, LogClock] = {}
         self._quoted: dict[str, list[tuple[float, str]]] = defaultdict(list)
+        self.context = LogContext()
         self.partial = False
         """Whether parts of a log were not read."""
         self.estimated = False
         """Whether a log was dated by its own timestamps alone."""
 
     def observe(self, journal: Iterable[Event]) -> Iterator[Event]:
-        """Yield the journal's events, noting restarts, clock skew and quoted log lines."""
+        """Yield the journal's events, noting restarts, clock skew, quoted log lines and the ``context``."""
         for event in journal:
             kind, t = event["event"], event["t"]
             if kind == "run":
@@ -59,6 +61,7 @@ class NodeLogs:
                 self._clock(event["node"]).crashes.append((event["logged"], t))
             if kind in ("log", "exited", "crashed") and event.get("text"):
                 self._quoted[event["node"]].append((t, event["text"]))
+            self.context.add(event)
             yield event
 
     def read(self, node: str, limit: int, times: Sequence[float]) -> Iterator[tuple[float, str]]:

@@ -11,6 +11,7 @@ from faults.agent.logs.line_matching import Block, Interval
 from runner.engine.observe.log_kinds import LogSlices
 from runner.networks.agents.redaction import parse
 from runner.redaction import IN_LOGS, REGISTRY
+from runner.reports.html.log_text import ERROR, INFO, WARNING, level_of
 
 T = "2027-01-05T22:17:01.123Z"
 FORMATS = {
@@ -41,6 +42,9 @@ FORMATS = {
     "slog": ("Jan 05 22:17:01.123 %s MESSAGE          peer: ab12, service: p2p", "ERRO WARN INFO"),
     "avalanchego": ('[01-05|22:17:01.123] %s <P Chain> a/b.go:12 MESSAGE {"id": "x"}', "ERROR WARN INFO"),
     "RabbitMQ": ("2027-01-05 22:17:01.123456+00:00 [%s] <0.12.0> MESSAGE", "error warning info"),
+    "hsd": ("[%s] (net) MESSAGE", "error warning info"),
+    "hsd file": ("[%s:2027-01-05T22:17:01Z] (net) MESSAGE", "E W I"),
+    "MongoDB": ('{"t":{"$date":"T"},"s":"%s",  "c":"NETWORK", "ctx":"conn1","msg":"MESSAGE"}', "E W I"),
     "plain": ("22:17:01 %s: MESSAGE", "error warning info"),
     "CRI": ("T stderr F %s[2027-01-05|22:17:01.123] MESSAGE", "E W I"),
 }  # fmt: skip
@@ -69,6 +73,8 @@ def test_one_message_has_one_kind_in_every_format_and_only_its_level_counts(name
     quoting = (template % levels.split()[2]).replace("MESSAGE", "ERROR: peer says [ERR] level=error")
     assert kinds(*lines, quoting) == [("error", "dial of # failed", 1), ("warning", "dial of # failed", 1)]
     assert "has_levels" not in journaled(lines[2])
+    if name not in ("zerolog", "CRI"):  # the page's reader removes colours, and gets no container frames
+        assert [min(level_of(line), ERROR) for line in (*lines, quoting)] == [ERROR, WARNING, INFO, INFO]
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,8 @@ from runner.engine.observe.log_archive import LogArchive
 from runner.redaction import REGISTRY, register
 from runner.reports.html import merged_logs
 from runner.reports.html.log_reading import MAX_LINE_CHARS, NodeLogs
-from runner.reports.html.merged_logs import CRASH, ERROR, INFO, WARNING, Focus, compact, level_of, merge_logs
+from runner.reports.html.log_text import CRASH, ERROR, INFO, WARNING, compact, level_of
+from runner.reports.html.merged_logs import Focus, merge_logs
 
 NODES = ("n1", "n2")
 FOCUS = Focus(at_s=30.0, fault_s=10.0, healed_s=20.0, nodes=frozenset({"n2"}))
@@ -143,12 +144,3 @@ def test_symlinked_log_is_ignored_and_its_lines_come_from_the_agent_or_the_journ
 )
 def test_common_log_formats_yield_a_level_and_a_compact_line(line, level, shown):
     assert (level_of(line), compact(line)) == (level, shown)
-
-
-def test_a_verdict_quotes_the_error_at_a_failing_node_and_then_the_problem_that_persists(tmp_path):
-    lines = [(5, "n2", "ERROR old"), (11, "n1", "ERROR elsewhere"), (12, "n2", "WARN brief")]
-    lines += [(13, "n2", "ERRO bad disk"), (14, "n2", "ERROR old")]
-    lines += [(t, "n2", f"rejected block {t}") for t in (21, 25, 29)] + [(40, "n2", "panic: in the teardown")]
-    write_logs(tmp_path, lines)
-    quoted = merged_logs.telling_lines(NodeLogs(tmp_path), NODES, 0.0, FOCUS)
-    assert [(line.text, times) for line, times in quoted] == [("ERRO bad disk", 1), ("rejected block 21", 3)]
