@@ -235,6 +235,8 @@ def plot_caption(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) 
         if metric in metrics
     ]
     lines = [_describe_marks([estimate for _, estimate in measured])]
+    if any(one.is_number for one in varied_factors(group["values"] for group in groups)):
+        lines.append("A series has a line only if some of its intervals do not overlap")
     if not quantities and _has_pass_rate(groups, metrics):
         lines.append("The pass rate has 95% Wilson intervals")
     # A censored trial has no measured value, only a bound. Each quantity has a text that says why.

@@ -12,6 +12,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from runner.reports.effects import are_apart
 from runner.reports.formatting import truncate
 from runner.reports.plot_axes import Scale, XAxis, y_axis
 from runner.reports.svg_canvas import fitted
@@ -231,7 +232,8 @@ def _draw_series(
         return censored_y if value is None else scale.at(value)
 
     colour = COLOURS[style]
-    if axis.is_number:
+    # A line reads as a trend, which noise must not get.
+    if axis.is_number and are_apart((cell.low, cell.high) for cell in cells if cell.has_interval):
         _connect_medians(drawing, axis, scale, style, cells, x_offset)
     for cell in cells:
         x = axis.positions[cell.at] + x_offset

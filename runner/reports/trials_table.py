@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cache
 from typing import Any
 
+from faults.name_lists import abbreviate
 from runner.reports import quantity_table
+from runner.reports.effects import lacks_effect
 from runner.reports.formatting import Paint, clean, count
 from runner.reports.gate import escape_markdown, markdown_table
 from runner.reports.parameter_values import varied_factors
@@ -179,29 +182,55 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
         lines.append(
             f"recovered after: median and its confidence interval (at least {percent(min(confidences))})"
         )
-    lines += _quantity_notes(groups, _tabulated_metrics(summary, quantities))
+    tabulated = _tabulated_metrics(summary, quantities)
+    lines += _quantity_notes(groups, tabulated)
     empty_groups = sum(group["held"] + group["violated"] == 0 for group in groups)
     if 0 < empty_groups < len(groups):
         lines.append(f"incomplete: {empty_groups} of {len(groups)} combinations had no conclusive trial")
     if inconclusive:
         lines.append(f"inconclusive: {count(inconclusive, 'trial')}, shown as +N and left out of all figures")
-    return lines + _suggestions(groups)
+    metrics = dict.fromkeys([*(one for one in select(groups) if one.name == "recovery"), *tabulated])
+    return [*lines, *_effect_notes(groups, [*metrics]), *_suggestions(groups)]
+
+
+def _effect_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metric]) -> Iterator[str]:
+    """Name, for each parameter, the figures whose differences may be noise."""
+    titles: dict[Metric | None, str] = {metric: metric.title(metrics) for metric in metrics}
+    titles |= {None: "pass rate"} if any(group["violated"] for group in groups) else {}
+    is_single = all(group["held"] + group["violated"] <= 1 for group in groups)
+    reason = "one trial for each value gives no interval" if is_single else "no two intervals are apart"
+    for factor in varied_factors(group["values"] for group in groups):
+        if names := [title for metric, title in titles.items() if lacks_effect(groups, factor.name, metric)]:
+            yield clean(f"no effect of {factor.name} is shown on {abbreviate(names, 4)}: {reason}")
 
 
 def _suggestions(groups: Sequence[Mapping[str, Any]]) -> list[str]:
-    """Describe the suggested ``within`` of each group's expectations, and the trials that support it."""
+    """Describe the suggested ``within`` of each expectation, and the trials that support it.
+
+    Groups share a suggestion unless a parameter has shown an effect on that recovery.
+    """
     varied_names = [factor.name for factor in varied_factors(group["values"] for group in groups)]
     one_scenario = len({group["scenario"] for group in groups}) == 1
-    lines = []
+
+    @cache
+    def parameters_that_matter(name: str) -> list[str]:
+        return [one for one in varied_names if not lacks_effect(groups, one, Metric("recovery", name))]
+
+    pools: dict[str, list[Mapping[str, Any]]] = {}
     for group in groups:
-        prefix = f"{label(group, varied_names, alone=one_scenario)}: " if len(groups) > 1 else ""
         for name, one in group.get("suggested_within", {}).items():
-            trials = count(one["trials"], "trial")
-            if one["within_s"] is None:
-                text = f"none, because {one['not_recovered']} of {trials} showed no recovery"
-            else:
-                text = f"{one['within_s']}s (slowest of {trials}: {one['slowest_s']:.1f} s)"
-            lines.append(f"suggested within for {prefix}{clean(name)}: {text}")
+            shown = parameters_that_matter(name)
+            prefix = "" if one_scenario and not shown else f"{label(group, shown, alone=one_scenario)}: "
+            pools.setdefault(prefix + clean(name), []).append(one)
+    lines = []
+    for subject, pool in pools.items():
+        trials = count(sum(one["trials"] for one in pool), "trial")
+        if not_recovered := sum(one["not_recovered"] for one in pool):
+            text = f"none, because {not_recovered} of {trials} showed no recovery"
+        else:
+            within_s, slowest_s = (max(one[key] for one in pool) for key in ("within_s", "slowest_s"))
+            text = f"{within_s}s (slowest of {trials}: {slowest_s:.1f} s)"
+        lines.append(f"suggested within for {subject}: {text}")
     if omitted := lines[MAX_SUGGESTIONS:]:
         lines[MAX_SUGGESTIONS:] = [f"… and {count(len(omitted), 'more suggestion')}; use --json to list all"]
     return lines

@@ -39,7 +39,9 @@ def test_plot_labels_unrecovered_trials_as_over_the_limit_if_their_deadlines_dif
 
 def test_plot_shows_the_second_parameter_as_series_and_the_third_as_panels():
     cells = product(("10s", "20s", "40s"), ("10%", "30%"), ("halves", "ring"))
-    svg, labels = drawn(*(group({"lasting": a, "small": b, "where": c}) for a, b, c in cells))
+    svg, labels = drawn(
+        *(group({"lasting": a, "small": b, "where": c}, [int(a[0])] * 3) for a, b, c in cells)
+    )
     assert labels[:2] == ["small = 10%", "small = 30%"]
     assert [w for w in labels if w.startswith("where")] == ["where = halves", "where = ring"]
     assert svg.count(RING) == 12 * 3
