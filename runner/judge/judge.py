@@ -186,7 +186,10 @@ def judge(
         if not case.is_final_stop or result.answer is Answer.VIOLATED
     )
     expectations, lacking = standard_results.merged(
-        (queries.explain(with_context(one, window, scenario, index), window) for one, window in judged),
+        (
+            queries.explain(with_context(one, window, scenario, index, proofs), window)
+            for one, window in judged
+        ),
         applied,
         [window for window, _ in results],
         index,
@@ -198,8 +201,8 @@ def judge(
     passive_failures = []
     for check, window, result in damage.failures(passive, recorded_damage(crashes_and_conflicts, workloads)):
         failure = _verdict(Case(window, window.expectation.name), window, result, index, proofs, units)
-        passive_failures.append((check, with_context(failure, window, scenario, index)))
-    expectations = standard_results.with_passive(expectations, passive_failures)
+        passive_failures.append((check, with_context(failure, window, scenario, index, proofs)))
+    expectations = standard_results.with_passive(expectations, passive_failures, checks.waivers)
     waivers = tuple(one for one in checks.waivers if one.check in scenario.standard | passive)
 
     if not any(one.verdict == "violated" for one in expectations):

@@ -55,13 +55,24 @@ class Cause:
     expression: str = field(default="", compare=False, repr=False)
     """The condition as the scenario has it."""
     nodes: tuple[str, ...] = field(default=(), compare=False, repr=False)
-    """The failing nodes; for a recovery, those that still failed at the end of its window."""
+    """The nodes that failed at ``at_s``."""
     seen: tuple[Observation, ...] = field(default=(), compare=False, repr=False)
-    """What the condition found; for a recovery, at the end of its window, unless it ``has_ended``."""
+    """What the condition found at ``at_s``. A condition on events, such as ``no_crash``, dates its own."""
+    at_s: float | None = field(default=None, compare=False, repr=False)
+    """The time that decided the condition, in timeline seconds; for a missed recovery, its deadline."""
+    fault: str = field(default="", compare=False, repr=False)
+    """The fault during or after which the failure began. For a recovery, only set if that is not its own."""
+    during_fault: bool = field(default=False, compare=False, repr=False)
+    """Whether ``fault`` was still active then."""
     course: str = field(default="", compare=False, repr=False)
-    """When the condition failed; empty if it was never met, or if ``seen`` has the time."""
+    """How the failure broke the window's rule, such as a deadline; empty if ``seen`` has the time."""
     has_ended: bool = field(default=False, compare=False, repr=False)
     """Whether the condition was met again at the end of its window."""
+
+    @property
+    def place(self) -> str:
+        """Where the failure began among the faults, such as ``after split``; empty if that is not known."""
+        return f"{'during' if self.during_fault else 'after'} {self.fault}" if self.fault else ""
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Cause:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from math import inf
 
 from runner.records.cause import Cause
 from runner.records.checks import DAMAGE
@@ -16,6 +17,11 @@ LIVENESS = _FORK + 1
 def failure_rank(causes: Iterable[Cause]) -> int:
     """Return a sort key for a violation, from its worst cause. The most serious failure has the lowest."""
     return min(map(_rank, causes), default=LIVENESS)
+
+
+def violation_rank(causes: Iterable[Cause], phase: str, failed_s: float | None) -> tuple[int, bool, float]:
+    """Return the sort key by which every output lists the violations of a run."""
+    return failure_rank(causes), phase != "always", inf if failed_s is None else round(failed_s, 3)
 
 
 def _rank(cause: Cause) -> int:

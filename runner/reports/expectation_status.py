@@ -239,8 +239,13 @@ class ExpectationStatus:
         elif announced is None:  # the window closed before the expectation was met
             is_unknown = pending.answer is Answer.UNKNOWN
             self._announced[name] = "unknown" if is_unknown else "missed"
-            reason = "it was met too late or too briefly" if pending.answer is Answer.HELD else pending.reason
-            yield f"{name} was not confirmed in time: {reason}", "warn" if is_unknown else "bad"
+            # The latest failure need not be the one at the deadline, which the verdict reports.
+            reasons = {
+                Answer.HELD: ": it was met too late or too briefly",
+                Answer.UNKNOWN: f": {pending.reason}",
+            }
+            text = f"{name} was not confirmed in time{reasons.get(pending.answer, '')}"
+            yield text, "warn" if is_unknown else "bad"
 
     def _note_wait(self, name: str, pending: Pending, now: float) -> None:
         if pending.answer is Answer.HELD:

@@ -135,7 +135,7 @@ def _suite(name: str, verdict: Mapping[str, Any], took_s: float | None, quotes: 
     suite = ET.Element("testsuite", name=name)
     worst = next(iter(distinct_violations(verdict)), [])
     cases = [
-        _expectation_case(name, row, verdict, quotes if row in worst else ())
+        _expectation_case(name, row, quotes if row in worst else ())
         for row in verdict.get("expectations", ())
     ]
     cases += [_fault_case(name, fault) for fault in verdict.get("faults", ())]
@@ -158,13 +158,11 @@ def _suite(name: str, verdict: Mapping[str, Any], took_s: float | None, quotes: 
     return suite
 
 
-def _expectation_case(
-    suite: str, row: Mapping[str, Any], verdict: Mapping[str, Any], quotes: Sequence[str]
-) -> ET.Element:
+def _expectation_case(suite: str, row: Mapping[str, Any], quotes: Sequence[str]) -> ET.Element:
     outcome_tag = {"held": "", "violated": "failure"}.get(str(row.get("verdict")), "error")
     lines = []
     if outcome_tag:
-        item = violation_item([row], verdict) if outcome_tag == "failure" else unknown_item([row])
+        item = violation_item([row]) if outcome_tag == "failure" else unknown_item([row])
         lines = item_lines(quoting([item], quotes), LOG_WIDTH)
     case = _case(f"{suite}.expectations", row["name"], outcome_tag, row.get("reason", ""), lines)
     case.set("time", f"{row.get('recovery_s') or 0:.3f}")

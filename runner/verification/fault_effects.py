@@ -255,6 +255,6 @@ _CHECKS: Mapping[str, tuple[EffectCheck, str]] = {
     "twins": (_twins, "give the spare peers on its side, and disable its double-sign protection"),
     "kill": (_downtime, "make 'for' longer than the stop, or use 'restart'"),
     "dns": (_dns, "list names that the nodes query in 'fail', or restart the nodes during the fault"),
-    "starved": (_memory, "lower 'memory', or add a workload"),
+    "starved": (_memory, "lower 'memory', or send the node more requests"),
 }
 """Claim or fault kind → its check and remedy."""

@@ -213,7 +213,7 @@ def _cpu(samples: Sequence[UsageSample], quota: float) -> CheckResult:
         None,
         finding,
         f"the node used at most {format_percent(round(peak, 4))} of a core and was never throttled, so the "
-        f"quota of {format_percent(quota)} had no effect; add a workload, or lower 'cpu'",
+        f"quota of {format_percent(quota)} had no effect; send it more requests, or lower 'cpu'",
     )
 
 

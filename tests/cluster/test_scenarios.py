@@ -91,7 +91,7 @@ def test_network_that_does_not_reconnect_violates_the_halves_scenario(
     with network(cluster, tmp_path, options=", --bug, forgets-peers") as file:
         code, output = run(cluster, file, SCENARIOS / "halves.yaml")
     assert code == 1, output
-    assert "FAIL  connected after split" in output
+    assert "FAIL  full recovery (split): connected" in output
 
 
 def test_restart_mode_pod_replaces_only_the_target_pod(cluster: Cluster, tmp_path: Path) -> None:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from runner.evidence.findings.evidence import Coverage, Excess
 from runner.evidence.findings.spans import NEVER, Spans
-from runner.records.cause import Cause
+from runner.records.cause import Cause, Observation, observations
 
 
 class Answer(Enum):
@@ -68,3 +68,17 @@ class Finding(NamedTuple):
     is_leak: bool = False
     occurred_at: float | None = None
     overdue_at: float | None = None
+    stored_failures: tuple[Observation, ...] = ()
+    """What ``compact`` keeps of ``nodes``."""
+
+    @property
+    def failing(self) -> dict[str, str]:
+        """The reason of each target that failed, also after ``compact``."""
+        if self.nodes:
+            return {node: text for node, (answer, text) in self.nodes.items() if answer is Answer.VIOLATED}
+        return {node: one.text for one in self.stored_failures for node in one.nodes}
+
+    def compact(self) -> Finding:
+        """Return the finding without ``nodes``, so that one can be stored for every sample."""
+        failures = observations(self.failing) if self.answer is Answer.VIOLATED else ()
+        return self._replace(nodes={}, stored_failures=failures)

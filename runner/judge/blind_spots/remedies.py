@@ -5,21 +5,23 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from math import floor
 
+from runner.evidence.findings.advice import MAP_HEIGHT, PROBE
 from runner.evidence.observed.node_states import State
 from runner.judge.blind_spots.periods import MOMENTARY, Period, Run
 from runner.judge.signals.expressions import bare_cause, leaves
 from runner.judge.windows.window import Window
 from runner.records.blind_spots import ALWAYS, Defect
+from runner.scenario.model import Scenario
+from runner.scenario.observers.observe import facts_of, points_in, queries_of
 
-_HEIGHT = "map 'height' in 'observe'"
 _TO_OBSERVE = {
     "silence": "query the nodes' API in 'observe', and expect 'up'",
-    "halt": f"{_HEIGHT}, and expect 'progress'",
+    "halt": f"{MAP_HEIGHT}, and expect 'progress'",
     "refused_writes": "add a 'workload', and expect 'serves'",
-    "stuck_node": f"{_HEIGHT}, and expect 'progress'",
+    "stuck_node": f"{MAP_HEIGHT}, and expect 'progress'",
     "fork": "map 'head' to [HEIGHT, HASH] in 'observe', and expect 'agree: head'",
     "conflict": "map 'finalized' to [HEIGHT, HASH] in 'observe', and expect 'no_conflict'",
-    "rollback": f"{_HEIGHT}, and expect 'never_back'",
+    "rollback": f"{MAP_HEIGHT}, and expect 'never_back'",
     "lost_connections": "map the nodes' peers under 'graphs' in 'observe', and expect 'connected'",
     "lost_write": "add a 'workload' with 'find', and 'always: nothing_lost'",
 }
@@ -33,7 +35,20 @@ def for_unobserved(defect: str, run: Run | None = None, facts: Collection[str] =
         return f"make '{_first_of(facts, 'finalized', 'height')}' rise during and after the faults"
     if defect == "lost_write" and run and run.scenario.workload:
         return "add 'find' to the workload, and expect 'always: nothing_lost'"
+    if run and (source := _declared_source(defect, run.scenario)):
+        return source
     return _TO_OBSERVE.get(defect, "let the nodes run for longer")
+
+
+def _declared_source(defect: str, scenario: Scenario) -> str:
+    """Return how to repair the source that would show a defect, if the scenario has one."""
+    if defect == "refused_writes":
+        return "make the workload succeed at every node" if scenario.workload else ""
+    queries = [query for group in scenario.network.groups for query in queries_of(scenario.network, group)]
+    if defect in ("halt", "stuck_node", "rollback") and facts_of(queries) & {"height", "head"}:
+        return PROBE.format("height")
+    fact = {"fork": "head", "conflict": "finalized"}.get(defect)
+    return PROBE.format(fact) if fact in points_in(queries) else ""
 
 
 def for_missed(
@@ -64,7 +79,7 @@ def for_missed(
     period = min(periods, key=lambda period: period.end - period.start)
     phase, _, step = period.name.partition(" ")
     if run.index.end_reason == "decided" and any(window.frame.cut_short for window in windows.values()):
-        return f"expect '{check}', and run without --brief"
+        return "run without --brief" if checked else f"expect '{check}', and run without --brief"
     if ALWAYS in checked or checked >= {one.name for one in periods}:
         return f"apply '{name}' to more nodes, with tighter limits, or for longer"
     if period.name == ALWAYS:

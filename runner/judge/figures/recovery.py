@@ -170,12 +170,22 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
         return {node: _invariant_verdict(results, result, withdrawn.get(node)) for node, results in nodes}
     allows_gaps = bool(result.start and window.expectation.missing)
     recoveries: dict[object, Recovery] = {}  # many nodes have the same results
-    verdicts = {}
+    verdicts, deciding = {}, _deciding_reasons(window, result)
     for node, results in nodes:
         if (key := (results.hold_extension_s, *results.periods())) not in recoveries:
             recoveries[key] = _node_recovery(window.frame, results, allows_gaps=allows_gaps)
-        verdicts[node] = _recovery_verdict(window, node, recoveries[key], result)
+        verdicts[node] = _recovery_verdict(window, node, recoveries[key], result, deciding.get(node, ""))
     return verdicts
+
+
+def _deciding_reasons(window: Window, result: Resolution) -> dict[str, str]:
+    """Return why each node failed in the sample that decided a recovery."""
+    track = window.joint_track
+    for t, finding in track.all_results if result.failed_at is not None else ():
+        if t == result.failed_at and finding.answer is Answer.VIOLATED:
+            is_collective = track in window.member_tracks and not finding.per_node
+            return dict.fromkeys(window.nodes, finding.reason) if is_collective else finding.failing
+    return {}
 
 
 def _invariant_verdict(
@@ -201,7 +211,9 @@ def _kept_failing(results: NodeResults, result: Resolution) -> bool:
     )
 
 
-def _recovery_verdict(window: Window, node: str, recovery: Recovery, result: Resolution) -> NodeVerdict:
+def _recovery_verdict(
+    window: Window, node: str, recovery: Recovery, result: Resolution, deciding: str
+) -> NodeVerdict:
     """Return a node's verdict and recovery time. No node is violated if the window's ``result`` is unknown.
 
     If the window as a whole recovered, a node need not have been watched for the whole hold itself.
@@ -211,13 +223,17 @@ def _recovery_verdict(window: Window, node: str, recovery: Recovery, result: Res
     is_refuted |= any(node in track.refuted_by for track in window.member_tracks)
     is_refuted |= result.answer is Answer.VIOLATED and _has_lasting_failure(window, node)
     if result.answer is Answer.VIOLATED and _kept_failing(results, result):
-        return NodeVerdict("violated", results.last.get(Answer.VIOLATED) or results.last[Answer.UNKNOWN])
+        return NodeVerdict(
+            "violated", deciding or results.last.get(Answer.VIOLATED) or results.last[Answer.UNKNOWN]
+        )
     if recovery.start is not None and (recovery.has_lasted or result.start is not None) and not is_refuted:
         return NodeVerdict("held", results.last[Answer.HELD], recovery_s=recovery.start - window.frame.opens)
     has_failed = is_refuted or (recovery.start is None and Answer.VIOLATED in results.last)
     if has_failed and result.answer is not Answer.UNKNOWN:
-        at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
-        return NodeVerdict("violated", at_deadline or results.last[Answer.VIOLATED])
+        is_event = _had_forbidden_event(window, node)  # which may have followed that sample
+        return NodeVerdict(
+            "violated", deciding if deciding and not is_event else results.last[Answer.VIOLATED]
+        )
     return NodeVerdict("unknown", results.last.get(Answer.UNKNOWN, results.reason))
 
 

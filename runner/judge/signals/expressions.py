@@ -15,6 +15,7 @@ from runner.evidence.decision import after_fault, layer_split, soundness
 from runner.evidence.decision.observations import source_of
 from runner.evidence.decision.view import View
 from runner.evidence.finality.blocks.depth import Depth
+from runner.evidence.findings.advice import LONGER_RUN
 from runner.evidence.findings.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.evidence.findings.finding import Answer, Finding
 from runner.evidence.findings.logic import applicable, conjunction, negation
@@ -290,7 +291,7 @@ def unchecked(that: That, view: View) -> Finding | None:
                 f"at the end of the run: {grouped(blamed)}",
                 nodes={node: (answer, text) for node, text in blamed.items()},
                 early=not is_refuted and Observed.PENDING in outcomes,
-                remedy="check the logs of these nodes; if they are only slow, lengthen the run with 'after'",
+                remedy=f"check the logs of these nodes; if they are only slow, {LONGER_RUN}",
                 causes=(bare_cause(leaf),) if is_refuted else (),
             )
         )

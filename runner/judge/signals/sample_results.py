@@ -57,6 +57,8 @@ class Resolution(NamedTuple):
     caveats: tuple[str, ...] = ()
     failed_at: float | None = None
     """The run-clock time of the failure that the reason describes, if it has one."""
+    course: str = ""
+    """How a recovery failed: its reason without the finding that it quotes."""
     causes: tuple[Cause, ...] = ()
     recurs: bool = False
     """Whether the violation consists of brief failures that keep recurring."""
@@ -68,9 +70,9 @@ def unknown(reason: str, remedy: str) -> Resolution:
 
 
 def append(marks: list[SampleResult], t: float, found: Finding) -> None:
-    """Append a result without its per-node details. One that a long silence decides also settles its gaps."""
+    """Append a result in its compact form. One that a long silence decides also settles its gaps."""
     if found.nodes:
-        found = found._replace(nodes={})
+        found = found.compact()
     if found.silent_since is not None and found.answer is not Answer.UNKNOWN:
         for index in range(len(marks) - 1, -1, -1):
             if not marks[index].is_gap or marks[index].t <= found.silent_since:

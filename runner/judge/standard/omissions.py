@@ -28,7 +28,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf
 
@@ -67,14 +67,17 @@ def of_passes(
         # A waiver splits the window, and a test in any part is enough.
         found = [one for one, count in omissions.items() if one.cause != "unexamined" or count == len(own)]
         if check == "available":
-            found += filter(None, [_of_availability(samples, index, untriggered)])
+            found += filter(None, [_of_availability(samples, index, untriggered, own[0].units)])
         elif check == "proposes":
             found += filter(None, [_of_proposals(samples)])
         yield from ((STANDARD[check].result, one) for one in found)
 
 
 def _of_availability(
-    samples: Sequence[SampleResult], index: JournalIndex, untriggered: Collection[str]
+    samples: Sequence[SampleResult],
+    index: JournalIndex,
+    untriggered: Collection[str],
+    units: Mapping[str, float],
 ) -> NotChecked | None:
     passes = [one.finding for one in samples if one.answer is Answer.HELD]
     if excused := [one for one in passes if one.outages]:
@@ -95,10 +98,11 @@ def _of_availability(
             (one for one in index.occurrences.values() if one.start <= start + RESOLUTION_S),
             key=lambda one: one.start,
         )
+        is_long = (fault.end or inf) - fault.start + RESOLUTION_S >= 1.5 * units.get("failover", inf)
         reason = (
             f"not shown, because the quorum did no work in the last {end - start:.0f} s of '{fault.name}'; "
-            "give that step 'for: 1.5 failovers'"
         )
+        reason += "lengthen that step" if is_long else "give that step 'for: 1.5 failovers'"
         return NotChecked("available", reason, "open_outage")
     # The agents apply and remove a fault slightly later than planned.
     undisturbed = _times(untriggered, index).grow(RESOLUTION_S, RESOLUTION_S)

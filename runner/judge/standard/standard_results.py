@@ -59,14 +59,18 @@ def merged(
 
 
 def with_passive(
-    results: Sequence[ExpectationVerdict], failures: Iterable[tuple[str, ExpectationVerdict]]
+    results: Sequence[ExpectationVerdict],
+    failures: Iterable[tuple[str, ExpectationVerdict]],
+    waivers: Collection[AppliedWaiver],
 ) -> tuple[ExpectationVerdict, ...]:
     """Add the worst of each passive check's ``failures``, unless an expectation has reported that damage."""
     reported = {damage_of(cause) for one in results if one.verdict == "violated" for cause in one.causes}
     added: dict[str, ExpectationVerdict] = {}
     for check, one in sorted(failures, key=lambda pair: SEVERITY[Answer(pair[1].verdict)]):
         if DAMAGE[check].kind not in reported:
-            hint = f"if the scenario intends this, add waive: [{{check: {check}, reason: WHY}}]"
+            is_waived = any(waiver.check == check for waiver in waivers)
+            fix = "widen its waiver" if is_waived else f"add waive: [{{check: {check}, reason: WHY}}]"
+            hint = f"if the scenario intends this, {fix}"
             added.setdefault(check, replace(one, hints=(*one.hints, hint)))
     return (*results, *added.values())
 

@@ -37,7 +37,7 @@ class Unstopped(NamedTuple):
         """Describe the crash that the run could not have shown."""
         program = f"version '{self.version}'" if self.version else "the program"
         program += "" if self.group.name == "nodes" else f" of {self.group.name}"
-        reason = f"no graceful stop of {program} was tried; add a 'restart' with 'signal: term'"
+        reason = f"no graceful stop of {program} was tried; restart a node that runs it, with 'signal: term'"
         if self.was_tried:
             reason = f"a graceful stop of {program} began, but was cut short"
         return NotChecked("graceful_stop", reason, "never_stopped")

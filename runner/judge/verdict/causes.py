@@ -11,7 +11,7 @@ from faults.select import describe
 from runner.evidence.findings.finding import Answer, Finding
 from runner.evidence.findings.share import grouped
 from runner.judge.signals.expressions import bare_cause, leaves
-from runner.judge.signals.sample_results import Resolution
+from runner.judge.signals.sample_results import Resolution, SampleResult
 from runner.judge.windows.window import Track, Window
 from runner.records.cause import Cause, Observation, observations
 from runner.scenario.model import All, Named, Not, That
@@ -63,7 +63,7 @@ def _deciding_tracks(window: Window, joint: Resolution) -> list[Track]:
     return [
         track
         for track in window.member_tracks
-        if _lasting_failure(window, track, joint)
+        if _lasts(window, track, joint)
         or any(start <= one.t < end and one.answer is Answer.VIOLATED for one in track.all_results)
     ]
 
@@ -82,16 +82,15 @@ def as_written(that: That) -> str:
 
 def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
     """Return why one condition in an expectation's list failed; empty if it never failed."""
-    if (failure := _failure(track, result.failed_at)) is None:
+    if (sample := _deciding_sample(track, result.failed_at)) is None:
         return []
+    at, failure = sample
     # A failure that names no cause gets a generic one: "unresponsive" if it is due to a silent node.
     details = failure.causes or (Cause(kind="" if failure.silent_since is None else "unresponsive"),)
-    lasting = _lasting_failure(window, track, result)
-    shown = lasting or failure
-    failing = {node: text for node, (answer, text) in shown.nodes.items() if answer is Answer.VIOLATED}
-    seen = _observations(shown, failing)
-    at = track.sample_results[-1].t if lasting and track.sample_results else result.failed_at
-    if at is not None and shown.silent_since is None and (values := _stalled_values(window, track, at)):
+    failing = failure.failing
+    seen = _observations(failure, failing)
+    is_dated = result.failed_at is not None and failure.silent_since is None
+    if is_dated and (values := _stalled_values(window, track, at)):
         seen = _with_values(seen, values, failing, bare_cause(next(iter(leaves(track.that)))).fact)
     return [
         replace(
@@ -104,20 +103,20 @@ def _causes(window: Window, track: Track, result: Resolution) -> list[Cause]:
             nodes=detail.nodes or tuple(failing),
             seen=seen,
             course=_course(window, track, result, failure),
-            has_ended=not (lasting or track.counterexample or result.recurs),
+            at_s=None if result.failed_at is None else at - window.frame.zero,
+            has_ended=not (_lasts(window, track, result) or track.counterexample or result.recurs),
         )
         for label in map(bare_cause, leaves(track.that))
         for detail in details
     ]
 
 
-def _lasting_failure(window: Window, track: Track, result: Resolution) -> Finding | None:
-    """Return the window's last result if it continues the violation. Only that result has each node's."""
-    last = track.last
-    if last is None or last.answer is not Answer.VIOLATED or track.counterexample:
-        return None
+def _lasts(window: Window, track: Track, result: Resolution) -> bool:
+    """Return whether the window's last result continues the violation."""
+    if track.last is None or track.last.answer is not Answer.VIOLATED or track.counterexample:
+        return False
     since = (one for one in track.sample_results if one.t >= (result.failed_at or 0.0))
-    return last if window.phase == "after" or not any(one.is_clear for one in since) else None
+    return window.phase == "after" or not any(one.is_clear for one in since)
 
 
 def _observations(finding: Finding, failing: Mapping[str, str]) -> tuple[Observation, ...]:
@@ -153,33 +152,28 @@ def _with_values(
 
 
 def _course(window: Window, track: Track, result: Resolution, failure: Finding) -> str:
-    """Return when an invariant failed, or what a recovery's reason adds to the failure that it quotes."""
-    if track.cumulative or result.answer is not Answer.VIOLATED or result.failed_at is None:
-        return ""
-    if window.phase != "after":
-        frame = window.frame
-        end = next((one.t for one in track.all_results if one.is_clear and one.t > result.failed_at), None)
-        until = " on" if end is None else f" to {end - frame.zero:.1f} s"
-        tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
-        repeats = ", and repeatedly" if result.recurs else ""
-        verb = f"over its limit of {round(failure.allowed_s, 1):g} s" if failure.allowed_s else "failed"
-        return f"{verb} from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
-    passes = [one.t for one in track.all_results if one.answer is Answer.HELD]
-    before, quote, after = result.reason.partition(failure.reason or result.reason)
-    is_plain_miss = not (after or result.recurs or any(t > window.frame.deadline for t in passes))
-    if not quote or (is_plain_miss and not window.so_far(track).recovery.relapse):
-        return ""
-    return before.removesuffix(": ") + after
+    """Return how a recovery failed, or for how long an invariant did."""
+    if window.phase == "after" or track.cumulative or result.failed_at is None:
+        return result.course
+    frame = window.frame
+    end = next((one.t for one in track.all_results if one.is_clear and one.t > result.failed_at), None)
+    until = " on" if end is None else f" to {end - frame.zero:.1f} s"
+    tolerated = f" ({frame.tolerate_s:g} s tolerated)" if frame.tolerate_s else ""
+    repeats = ", and repeatedly" if result.recurs else ""
+    verb = f"over its limit of {round(failure.allowed_s, 1):g} s" if failure.allowed_s else "failed"
+    return f"{verb} from {result.failed_at - frame.zero:.1f} s{until}{repeats}{tolerated}"
 
 
-def _failure(track: Track, at: float | None) -> Finding | None:
-    """Pick the failed result that best explains a condition's violation; None if there is none.
+def _deciding_sample(track: Track, at: float | None) -> SampleResult | None:
+    """Return the failure at the time ``at``, else the next one, else the last; None if there is none.
 
-    Prefer the failure at the sample time ``at``, and otherwise take the last failure. A cumulative condition
-    is different: each of its results covers the whole window so far, so only its last result counts.
+    Each result of a cumulative condition covers the whole window so far, so only its last result counts.
     """
     if track.cumulative:
-        return track.last if track.last and track.last.answer is Answer.VIOLATED else None
+        last = track.last
+        return SampleResult(at or 0.0, last) if last and last.answer is Answer.VIOLATED else None
+    if track.counterexample and track.counterexample.t == at:
+        return track.counterexample
     # A brief silence is a failure only at the time of a violation that consists of such silences.
     failures = [
         sample
@@ -187,6 +181,5 @@ def _failure(track: Track, at: float | None) -> Finding | None:
         if sample.answer is Answer.VIOLATED or (sample.t == at and sample.finding.silent_since is not None)
         if sample.t == at or sample.t <= track.sample_results[-1].t
     ]
-    if not failures:
-        return None
-    return next((sample.finding for sample in failures if sample.t == at), failures[-1].finding)
+    later = (sample for sample in failures if at is not None and sample.t >= at)
+    return next(later, failures[-1]) if failures else None

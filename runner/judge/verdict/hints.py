@@ -117,7 +117,7 @@ def with_epoch_caveat(
     caveat = (
         f"no epoch {'is known to have begun' if genesis is None else 'began'} after the restart of "
         f"{names(restarted)}, so a failure at an epoch boundary would not show; "
-        "add 'hold: 1 epoch' to an 'after'"
+        "give that restart an 'after' with 'hold: 1 epoch'"
     )
     chosen = next((result for result in held if result.phase == "always"), held[-1])
     return tuple(replace(one, caveats=(*one.caveats, caveat)) if one is chosen else one for one in results)

@@ -15,7 +15,7 @@ from runner.judge.excuses import forced_stops, host_stalls
 from runner.judge.verdict.containers import REMEDIES
 from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
-from runner.records.seriousness import failure_rank
+from runner.records.seriousness import violation_rank
 from runner.records.time_format import format_measured
 from runner.records.verdict import ACTIONS, ExpectationVerdict, FaultVerdict, Outcome
 from runner.state import failed_commands
@@ -115,7 +115,7 @@ def _ranked_reasons(
         reasons.append(early_end)
 
     violated = [result for result in expectations if result.verdict == "violated"]
-    violated.sort(key=lambda result: (failure_rank(result.causes), result.phase != "always"))
+    violated.sort(key=lambda result: violation_rank(result.causes, result.phase, result.failed_s))
     reasons += [f"{result.name}: {result.reason}" for result in violated]
 
     # Failures of the infrastructure. Host outages after the end of observation (``closed``) do not count.

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from runner.evidence.findings import advice
-from runner.judge.signals.expressions import predicates
+from runner.judge.signals.expressions import conjuncts, predicates
 from runner.judge.standard.obstacles import comparison_advice
 from runner.scenario.model import Expectation, Scenario
-from runner.scenario.observers.observe import points_by_height, points_in, queries_of
+from runner.scenario.observers.observe import facts_of, points_by_height, points_in, queries_of
 
 
 def fitted(remedy: str, expectation: Expectation, scenario: Scenario) -> str:
@@ -30,7 +30,15 @@ def _replacements(expectation: Expectation, scenario: Scenario) -> Iterator[tupl
         yield advice.LONGER_START, "raise 'recovery'"
     if any(one.phase == "after" for one in scenario.explicit):
         yield advice.LONGER_RUN, "lengthen the 'hold' of the last 'after'"
-    steady = predicates(*(one.that for one in scenario.expect if one.phase == "before"))
+    invariants = [part for one in scenario.expect if one.phase == "always" for part in conjuncts(one.that)]
+    if all(part in invariants for part in conjuncts(expectation.that)):
+        yield advice.OR_ALWAYS, ""
+    recoveries = {one.of for one in scenario.expect if one.phase == "after"}
+    for step in (step.name for step in scenario.timeline if recoveries & {step.name, "faults"}):
+        yield advice.EXPECT_RECOVERY.format(step), f"start '{step}' later, or shorten 'within'"
+    steady = list(predicates(*(one.that for one in scenario.expect if one.phase == "before")))
+    for fact in (vars(one)["fact"] for one in steady if one.name == "progress"):
+        yield advice.WAIT_FOR_RISE.format(fact), "start the first fault later"
     if any(predicate.name == "connected" for predicate in steady):
         yield advice.EXPECT_CONNECTED, "start the fault once the nodes have reconnected"
     network = scenario.network
@@ -46,4 +54,6 @@ def _replacements(expectation: Expectation, scenario: Scenario) -> Iterator[tupl
         is_default_pace = not any(query.every for query in queries if fact in query.facts)
         yield advice.BY_HEIGHT, comparison_advice(fact, can_keep_up=is_default_pace)
     for fact in points:
-        yield advice.MAP_POINT.format(fact), f"check the query for {fact} with 'seatrial probe'"
+        yield advice.MAP_POINT.format(fact), advice.PROBE.format(fact)
+    if facts_of(queries) & {"height", "head"}:
+        yield advice.MAP_HEIGHT, advice.PROBE.format("height")

@@ -82,7 +82,7 @@ def possible_violation(window: Window, track: Track, evaluation: Evaluation, fai
     elif window.phase == "always":
         remedy = advice.LONGER_RUN
     else:
-        remedy = "lengthen the flaps, or check the condition with 'always'"
+        remedy = f"lengthen the flaps{advice.OR_ALWAYS}"
     return Wording(f"{_timed_reason(window, seen[0])}; the end of this failure was not observed", remedy)
 
 

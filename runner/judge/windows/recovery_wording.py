@@ -24,7 +24,7 @@ _BETWEEN_POLLS = "the deadline fell between two observations"
 
 def refuted(window: Window, failure: SampleResult) -> Wording:
     """Describe a counterexample."""
-    return _violated(f"{when(window.frame, failure.t)}: {failure.finding.reason}", failure)
+    return _violated(when(window.frame, failure.t), failure)
 
 
 def held(window: Window, track: Track, evaluation: Evaluation) -> Wording:
@@ -78,7 +78,7 @@ def violation(window: Window, track: Track, evaluation: Evaluation) -> Wording:
             f"met {when(frame, recovery.start or 0.0)}, but kept failing: {len(lapses)} times, "
             f"from {lapses[0][0] - frame.opens:.1f} s to {lapses[-1][1] - frame.opens:.1f} s"
         )
-        return _violated(f"{text}: {last.finding.reason}", last)._replace(recurs=True)
+        return _violated(text, last)._replace(recurs=True)
     if lost := recovery.relapse:
         samples = [sample for sample in samples if sample.t >= lost.lost_at]
         passes = evaluation.signal.spans(Seen.MET)
@@ -95,7 +95,7 @@ def violation(window: Window, track: Track, evaluation: Evaluation) -> Wording:
     failure = _failure_at_deadline(frame, samples)
     late = late_recovery(window)
     later = "" if late is None else f"; it recovered later, after {late - frame.opens:.1f} s"
-    return _violated(f"{text}: {failure.finding.reason}{later}", failure)
+    return _violated(text, failure, later)
 
 
 def _hold_note(frame: Frame, samples: Sequence[SampleResult]) -> str:
@@ -128,7 +128,8 @@ def undecided(window: Window, track: Track, evaluation: Evaluation) -> Wording:
     if recovery.outlasts_excuse:
         fault, *_ = max(frame.others.excusing, key=lambda period: period[1])
         text = f"met {when(frame, recovery.start or 0.0)}, but not again after '{fault}'"
-        return Wording(f"{text}: {samples[-1].finding.reason}", f"expect a recovery after '{fault}' too")
+        remedy = advice.EXPECT_RECOVERY.format(fault.partition(".")[0])
+        return Wording(f"{text}: {samples[-1].finding.reason}", remedy)
     if recovery.has_lasted and gaps.overlapping(recovery.start or 0.0):
         gap = rules.gap_in(samples, gaps[-1])
         return Wording(
@@ -170,11 +171,13 @@ def late_recovery(window: Window) -> float | None:
     return None
 
 
-def _violated(text: str, failure: SampleResult) -> Wording:
+def _violated(course: str, failure: SampleResult, later: str = "") -> Wording:
     """Return a violation at a sample. A finding about the whole run keeps its own reason, and has no time."""
     finding = failure.finding
-    reason, failed_at = (finding.reason, None) if finding.overall else (text, failure.t)
-    return Wording(reason, distance=finding.distance, unit=finding.unit, failed_at=failed_at)
+    found = Wording(finding.reason, distance=finding.distance, unit=finding.unit)
+    if finding.overall:
+        return found
+    return found._replace(reason=f"{course}: {finding.reason}{later}", failed_at=failure.t, course=course)
 
 
 def when(frame: Frame, t: float) -> str:

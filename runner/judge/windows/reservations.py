@@ -75,7 +75,7 @@ def _flaps_were_too_short(condition: Condition) -> Wording | None:
         undecided_s = undecided_s + closes - opens if all(finding.early for finding in findings) else 0.0
         if findings and undecided_s > max(frame.stall_s, frame.tolerate_s):
             text = f"no result in the flaps up to {closes - frame.zero:.1f} s: {findings[-1].reason}"
-            return Wording(text, "lengthen the flaps, or check the condition with 'always'")
+            return Wording(text, f"lengthen the flaps{advice.OR_ALWAYS}")
     return None
 
 

@@ -170,8 +170,6 @@ class Window:
         self.joint_track = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
         """The conjunction of the members that are evaluated at every sample."""
         self.nodes: dict[str, NodeResults] = {}
-        self.failing_at_deadline: dict[str, str] | None = None
-        """Node → why it did not comply at the deadline; None until the deadline has passed."""
         self.took_s: dict[float, float] = {}
         """The time of a sample of a recovery → how much later its responses came."""
         self._never_sampled: list[str] = []
@@ -362,12 +360,6 @@ class Window:
                 dict(zip(self._sampled, by_node, strict=True)) | {self.joint_track: finding}
             ).items():
                 track.hidden.feed(view, part, self.frame.excused_from)
-        if follows_nodes and self.failing_at_deadline is None and t > self.frame.deadline + EPSILON:
-            self.failing_at_deadline = {
-                node: results.reason
-                for node, results in self.nodes.items()
-                if results.answer is Answer.VIOLATED
-            }
         self._record_nodes(t, finding)
 
     def finish(self, view: View) -> None:

@@ -26,6 +26,7 @@ class Wording(NamedTuple):
     coverage: tuple[Coverage, ...] = ()
     caveats: tuple[str, ...] = ()
     failed_at: float | None = None
+    course: str = ""
     recurs: bool = False
 
 

@@ -111,8 +111,10 @@ class ChainComparison:
         main_branch = self._compare_branches(near_highest, disagreement)
         disagreement.distance = float(len(disagreement.rivals))
         if lagging:
+            # Several facts can lag at once, each by another number.
+            subject = "is" if self.fact == "head" else f"has {self.fact}"
             disagreement.behind = {
-                node: f"is at height {height}, {lags[node]} behind the highest"
+                node: f"{subject} at height {height}, {lags[node]} behind the highest"
                 for node, (height, _) in lagging.items()
             }
             disagreement.nodes |= {

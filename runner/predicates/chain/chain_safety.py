@@ -26,7 +26,7 @@ from runner.evidence.finality.rules.conflicts import (
 from runner.evidence.finality.rules.final_audit import audit_caveats
 from runner.evidence.finality.rules.lost_finality import Loss, first_loss, suspicions
 from runner.evidence.finality.rules.stored_finality import is_resumption
-from runner.evidence.findings.advice import BY_HEIGHT, MAP_POINT, MORE_HEIGHTS
+from runner.evidence.findings.advice import BY_HEIGHT, MAP_HEIGHT, MAP_POINT, MORE_HEIGHTS, WAIT_FOR_RISE
 from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.evidence.findings.share import names, parse_share
 from runner.predicates.chain.chain_comparison import ChainComparison, Disagreement
@@ -50,7 +50,7 @@ def no_growth(fact: str, ledger: Ledger) -> Gap:
     """Return the gap for a chain without any block that could have been in conflict, or lost."""
     return Gap(
         f"{fact} stayed at height {ledger.max_height} for the whole run",
-        f"wait for {fact} to rise in 'before: faults', or lengthen the run",
+        f"{WAIT_FOR_RISE.format(fact)}, or lengthen the run",
     )
 
 
@@ -545,9 +545,7 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         start = self._start(view)
         start_height = view.memory.highest(height_facts, start)
         if start_height is None:
-            return Evidence(
-                gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
-            )
+            return Evidence(gaps=(Gap("no height was known when the window opened", MAP_HEIGHT),))
         # Look up the finalized blocks by hash, except those whose own number shows that they are fresh.
         look_up_to = start_height if has_same_unit else inf
         finalized_head_heights = self._in_head_units(view, look_up_to)

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, ClassVar
 from runner.evidence.decision import after_fault
 from runner.evidence.decision.baselines import fault_starts
 from runner.evidence.finality.rules.prefixes import INTACT, Prefixes
+from runner.evidence.findings.advice import WAIT_FOR_RISE
 from runner.evidence.findings.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence
 from runner.evidence.findings.share import parse_share
 from runner.predicates.chain.chain_safety import no_points
@@ -14,8 +15,6 @@ from runner.predicates.node_predicate import FactField, NodePredicate
 
 if TYPE_CHECKING:
     from runner.evidence.decision.view import View
-
-WAIT = "wait for {} to rise in 'before: faults'"
 
 
 class PrefixIntact(NodePredicate, name="prefix_intact"):
@@ -69,7 +68,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
 
         if refutations and not any(refutations.values()) and not any(map(prefixes.anchor, view.running())):
-            gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
+            gap = Gap(
+                f"no {self.fact} block above height 0 preceded the fault", WAIT_FOR_RISE.format(self.fact)
+            )
             return Evidence(nodes=dict.fromkeys(refutations, INTACT), pending=gap)
 
         confirmed = {n for n in view.running() if not refutations.get(n) and prefixes.is_confirmed(n)}

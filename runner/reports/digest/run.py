@@ -107,11 +107,11 @@ def _not_held(verdict: Record, quotes: Sequence[str]) -> Iterator[list[Item]]:
     problems = gaps.first_of(gaps.run_problems(verdict), 2)
     is_urgent = verdict.get("exit_code") == NOT_HEALED
     for is_brief, trims_recoveries in ((False, False), (True, False), (True, True)):
-        items = [violation_item(rows, verdict, is_brief=is_brief) for rows in groups]
+        items = [violation_item(rows, is_brief=is_brief) for rows in groups]
         for number, (row, *_) in enumerate(groups[1:], 1):
             is_consequence = trims_recoveries and row.get("standard") and row["phase"] == "after"
             if is_consequence or number >= MAX_VIOLATIONS:
-                seen = [detail for detail in items[number].details if detail.label == "saw"]
+                seen = [detail for detail in items[number].details if detail.label in ("saw", "hint")]
                 items[number] = replace(items[number], details=seen)
         items = quoting(items, quotes[:1] if trims_recoveries else quotes)
         yield [*problems, *items, *rest] if is_urgent else [*items, *problems, *rest]

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from math import inf
 
 from runner.records.cause import Cause, Observation, observations
-from runner.records.seriousness import failure_rank
+from runner.records.checks import damage_of
+from runner.records.seriousness import failure_rank, violation_rank
 from runner.reports.digest.model import Detail, Item, Mark, Record
 from runner.reports.digest.wording import joined, words
 from runner.reports.formatting import count, format_limit, format_names
@@ -20,12 +20,23 @@ _ROOT_CAUSES = ("no_crash", "up", "connected")
 
 
 def causes_of(row: Record) -> list[Cause]:
-    """Return one cause for each condition that still failed at the end, the most fundamental first."""
+    """Return one cause for each failed condition. The first is the most fundamental of those that decided."""
+
+    def rank(cause: Cause) -> tuple[int, ...]:
+        is_consequence = cause.condition not in _ROOT_CAUSES
+        if row["phase"] != "after":
+            return failure_rank([cause]), is_consequence
+        is_aside = cause.at_s != row.get("failed_s") and not damage_of(cause)
+        return is_aside, is_consequence, failure_rank([cause])
+
     causes = [Cause.from_json(cause) for cause in row.get("causes", ()) if cause.get("seen")]
-    if row["phase"] == "after":
-        causes = [cause for cause in causes if not cause.has_ended] or causes
-    distinct = {(cause.expression, cause.seen): cause for cause in causes}.values()
-    return sorted(distinct, key=lambda one: (one.condition not in _ROOT_CAUSES, failure_rank([one])))
+    return sorted({(cause.expression, cause.seen): cause for cause in causes}.values(), key=rank)
+
+
+def deciding_time(row: Record) -> float | None:
+    """Return the time of a violation's main cause, in timeline seconds; None if it is about the whole run."""
+    times = (*(cause.at_s for cause in causes_of(row)[:1]), row.get("failed_s"))
+    return next((at_s for at_s in times if at_s is not None), None)
 
 
 def failing_nodes(row: Record) -> list[str]:
@@ -48,61 +59,70 @@ def distinct_violations(verdict: Record) -> list[list[Record]]:
 
 def _rank(row: Record) -> tuple[int, bool, float]:
     causes = map(Cause.from_json, row.get("causes", ()))
-    return failure_rank(causes), row["phase"] != "always", row.get("failed_s", inf)
+    return violation_rank(causes, row["phase"], row.get("failed_s"))
 
 
-def violation_item(rows: Sequence[Record], verdict: Record, *, is_brief: bool = False) -> Item:
+def violation_item(rows: Sequence[Record], *, is_brief: bool = False) -> Item:
     """Describe the first of a group of violations. If ``is_brief``, only name its secondary causes."""
     row, *repeats = rows
     if not (causes := causes_of(row)):
-        by_node = observations({node: row["nodes"][node]["reason"] for node in failing_nodes(row)})
-        seen = [row["reason"], *_seen([one for one in by_node if one.text not in row["reason"]], {})]
-        return Item(Mark.FAILED, row["name"], [Detail("saw", seen)], row.get("source", ""))
+        return Item(Mark.FAILED, title(row), [Detail("saw", [*_lines(observed(row))])], row.get("source", ""))
     main, versions = causes[0], row.get("node_versions", {})
     deadline = f" within {format_limit(row['within_s'])}" if row["phase"] == "after" else ""
     # The standard checks compare several facts, which mostly fail together.
     kinds = [one.condition if row.get("standard") else one.expression for one in causes]
     firsts = (causes[kinds.index(kind)] for kind in dict.fromkeys(kinds))
     others = list({one.seen: one for one in firsts if one.seen != main.seen}.values())
+    unmet = [f"not met: {joined(words(one.expression).name for one in others)}"] if others else []
     details = {
         "expected": [words(main.expression).expected + deadline],
-        "saw": list(_seen(main.seen, versions)),
+        "saw": list(_lines(observed(row))),
         "nodes": [_nodes(row, main)],
-        "when": [main.course or _time(row, main, verdict)],
-        "also": _secondary(others, versions, is_brief=is_brief),
+        "when": _when(row, main),
+        "also": unmet if is_brief else [_secondary(one, main, versions) for one in others],
         "again": [f"{row['phase']} {joined(one['of'] for one in repeats)}"] if repeats else [],
         "hint": row.get("hints", ()),
     }
     shown = [Detail(label, lines) for label, lines in details.items() if any(lines)]
-    return Item(Mark.FAILED, _title(row, main), shown, row.get("source", ""))
+    return Item(Mark.FAILED, title(row), shown, row.get("source", ""))
 
 
-def _title(row: Record, main: Cause) -> str:
-    if row.get("standard") and row["phase"] == "after":
-        return f"{words(main.expression).name} after {row['of'] or 'the faults'}"
-    if row.get("standard") or not row["name"].startswith(row["phase"]):
-        return str(row["name"])
-    name = words(main.expression).name.partition(": {")[0]
-    return f"{row['name']}: {name}" if len(name) <= MAX_TITLE_CHARS else str(row["name"])
+def title(row: Record) -> str:
+    """Return a violation's name, followed by its main cause unless the name says what was checked."""
+    is_specific = row["phase"] != "after" if row.get("standard") else not row["name"].startswith(row["phase"])
+    for main in () if is_specific else causes_of(row)[:1]:
+        if len(name := words(main.expression).name.partition(": {")[0]) <= MAX_TITLE_CHARS:
+            return f"{row['name']}: {name}"
+    return str(row["name"])
 
 
-def _seen(found: Sequence[Observation], versions: Mapping[str, str]) -> Iterator[str]:
-    shown = found if len(found) <= MAX_OBSERVATIONS else found[: MAX_OBSERVATIONS - 1]
-    labels = [_with_versions(one.nodes, versions) for one in shown]
-    width = max(
-        (len(label) for label, one in zip(labels, shown, strict=True) if one.height is not None), default=0
-    )
+def observed(row: Record) -> list[tuple[str, Observation]]:
+    """Return what a violation's main cause found, each part with the names of its nodes."""
+    if causes := causes_of(row):
+        return _labelled(causes[0].seen, row.get("node_versions", {}))
+    by_node = observations({node: row["nodes"][node]["reason"] for node in failing_nodes(row)})
+    found = [Observation((), row["reason"]), *(one for one in by_node if one.text not in row["reason"])]
+    return _labelled(found, {})
+
+
+def _labelled(found: Sequence[Observation], versions: Mapping[str, str]) -> list[tuple[str, Observation]]:
+    if len(found) > MAX_OBSERVATIONS:
+        shown, rest = found[: MAX_OBSERVATIONS - 1], found[MAX_OBSERVATIONS - 1 :]
+        nodes = dict.fromkeys(node for one in rest for node in one.nodes)
+        found = [*shown, Observation(tuple(nodes), count(len(rest), "other value"))]
+    return [(_with_versions(one.nodes, versions), one) for one in found]
+
+
+def _lines(found: Sequence[tuple[str, Observation]]) -> Iterator[str]:
+    width = max((len(label) for label, one in found if one.height is not None), default=0)
     height = None
-    for label, one in zip(labels, shown, strict=True):
+    for label, one in found:
         if one.height is None:
             yield f"{label}: {one.text}" if label else one.text
         else:
             lead = f"height {one.height}:"
             yield f"{' ' * len(lead) if one.height == height else lead} {label:<{width}}  {one.text}"
         height = one.height
-    if rest := found[len(shown) :]:
-        nodes = dict.fromkeys(node for one in rest for node in one.nodes)
-        yield f"{_with_versions(nodes, versions)}: {count(len(rest), 'other value')}"
 
 
 def _with_versions(nodes: Iterable[str], versions: Mapping[str, str]) -> str:
@@ -129,36 +149,26 @@ def _nodes(row: Record, cause: Cause) -> str:
     )
 
 
-def _time(row: Record, cause: Cause, verdict: Record) -> str:
-    """Date a conflict, and place it among the steps. Other events have their time in their own text."""
-    at_s = row.get("failed_s")
-    if at_s is None or row["phase"] == "after" or cause.kind != "fork":
-        return ""
-    begun = [
-        (_is_active(fault, one, at_s), one["started_s"], fault["name"])
-        for fault in verdict.get("faults", ())
-        for one in fault["intervals"]
-        if one.get("started_s") is not None and one["started_s"] <= at_s
-    ]
-    is_active, _, step = max(begun, default=(False, 0.0, ""))
-    return f"first seen at {at_s:.1f} s" + (f", {'during' if is_active else 'after'} {step}" if step else "")
+def _when(row: Record, cause: Cause) -> list[str]:
+    """Date a failure, place it among the faults, and say whether the network recovered later."""
+    if row["phase"] == "after":
+        lines = [cause.course if cause.at_s is None else f"at {cause.at_s:.1f} s: {cause.course}"]
+        lines += [f"it began {cause.place}"] if cause.fault else []
+    else:  # the course, or else an event's own text, has the time
+        is_conflict = cause.kind == "fork" and cause.at_s is not None
+        time = cause.course or (f"first seen at {cause.at_s:.1f} s" if is_conflict else "")
+        lines = [", ".join(filter(None, (time, cause.place)))]
+    if (late_s := row.get("late_recovery_s")) is not None:
+        lines.append(f"it recovered later, after {late_s:.1f} s")
+    return [line for line in lines if line]
 
 
-def _is_active(fault: Record, interval: Record, at_s: float) -> bool:
-    stays = fault["kind"] == "upgrade" and fault.get("permanent")
-    end_s = interval.get("effective_s" if stays else "ended_s")
-    return end_s is None or at_s <= end_s
-
-
-def _secondary(causes: Sequence[Cause], versions: Mapping[str, str], *, is_brief: bool) -> list[str]:
-    if is_brief:
-        return [f"not met: {joined(words(one.expression).name for one in causes)}"] if causes else []
-    return [
-        f"{one.fact} differs at height {one.seen[0].height}: {_sides(one.seen, versions)}"
-        if one.seen[0].height is not None
-        else "; ".join(_seen(one.seen, versions))
-        for one in causes
-    ]
+def _secondary(cause: Cause, main: Cause, versions: Mapping[str, str]) -> str:
+    has_own_time = cause.course and cause.at_s not in (None, main.at_s)
+    time = f"at {cause.at_s:.1f} s: " if has_own_time else ""
+    if (height := cause.seen[0].height) is not None:
+        return f"{time}{cause.fact} differs at height {height}: {_sides(cause.seen, versions)}"
+    return time + "; ".join(_lines(_labelled(cause.seen, versions)))
 
 
 def _sides(seen: Sequence[Observation], versions: Mapping[str, str]) -> str:

@@ -19,14 +19,20 @@ from faults.fields import Bound
 from runner.judge.signals.expressions import bare_cause, conjuncts, leaves
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.service.workload import WorkloadPredicate
-from runner.records.cause import Cause
+from runner.records.cause import Cause, Observation
 from runner.records.seriousness import failure_rank
-from runner.reports.digest.violation import failing_nodes
-from runner.reports.formatting import format_names
+from runner.reports.digest.violation import (
+    causes_of,
+    deciding_time,
+    distinct_violations,
+    failing_nodes,
+    observed,
+    title,
+)
 from runner.reports.html.log_reading import printable
 from runner.reports.html.register_anomalies import unordered_operations
 from runner.reports.html.request_histories import LABELS, Anomalies, count_track, success_track
-from runner.reports.html.timeline import Scale, failure_time
+from runner.reports.html.timeline import Scale
 from runner.reports.html.tracks import Track
 from runner.reports.run_chart import window
 from runner.scenario.model import Is, Named, Not, Scenario
@@ -35,7 +41,7 @@ from runner.state.index import JournalIndex
 from runner.workload.history import WorkloadHistory
 
 MAX_VIOLATIONS = 8
-MAX_NODE_GROUPS = 4
+MAX_MATCHES = 4
 _ANOMALIES = {"nothing_lost": "lost", "nothing_twice": "duplicated", "no_stale_read": "stale"}
 _AVAILABILITY = ("up", "no_crash")
 
@@ -56,10 +62,9 @@ class Violation:
     """A violated expectation, with times since the steady state."""
 
     name: str
-    reason: str
     at_s: float
-    nodes: dict[str, str]
-    """Each failing node and its deviation."""
+    nodes: Sequence[str]
+    seen: Sequence[tuple[str, Observation]]
     causes: Sequence[Cause] = field(default=(), kw_only=True)
     charts: list[Chart] = field(default_factory=list)
     matches: set[tuple[str, str]] = field(default_factory=set)
@@ -81,16 +86,11 @@ class Violation:
         return min(map(self.causes.index, self.causes_of(leaf)), default=len(self.causes))
 
     def node_groups(self) -> list[tuple[str, str]]:
-        """Return (node names, deviation) for the first distinct deviations, and one row for the rest."""
-        groups: dict[str, list[str]] = {}
-        for node, deviation in self.nodes.items():
-            groups.setdefault(deviation, []).append(node)
-        rows = [(format_names(nodes), deviation) for deviation, nodes in groups.items()]
-        shown_rows = rows[:MAX_NODE_GROUPS]
-        other_groups = list(groups.values())[MAX_NODE_GROUPS:]
-        if other_nodes := [node for nodes in other_groups for node in nodes]:
-            shown_rows.append((format_names(other_nodes), "also failed"))
-        return shown_rows
+        """Return (node names, finding) as the digest gives them. A whole statement has no names."""
+        return [
+            (names, one.text if one.height is None else f"{one.text} at height {one.height}")
+            for names, one in self.seen
+        ]
 
 
 def violated_facts(scenario: Scenario, verdict: Mapping[str, Any]) -> list[str]:
@@ -100,7 +100,9 @@ def violated_facts(scenario: Scenario, verdict: Mapping[str, Any]) -> list[str]:
 
 
 def _violated(verdict: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    return [row for row in verdict.get("expectations", ()) if row["verdict"] == "violated"]
+    """Return the violations in the digest's order, followed by those that it lists as repeats."""
+    groups = distinct_violations(verdict)
+    return [*(rows[0] for rows in groups), *(row for rows in groups for row in rows[1:])]
 
 
 def _causes(row: Mapping[str, Any]) -> list[Cause]:
@@ -141,28 +143,23 @@ class Explainer:
     """The additional tracks that the charts need."""
 
     def violations(self, scale: Scale) -> list[Violation]:
-        """Return the most serious violations first, and equally serious ones in order of time."""
-        violations = [self._explain(row, scale) for row in _violated(self.verdict)]
-        return sorted(violations, key=lambda one: (failure_rank(one.causes), one.at_s))[:MAX_VIOLATIONS]
+        """Return the most serious violations, in the digest's order."""
+        return [self._explain(row, scale) for row in _violated(self.verdict)[:MAX_VIOLATIONS]]
 
     def _explain(self, row: Mapping[str, Any], scale: Scale) -> Violation:
         """Build the violation for a row of the verdict, with the charts of its failed conditions first."""
         start, end = window(row, self.verdict.get("faults", ()), scale.start_s, scale.end_s)
-        failing = set(failing_nodes(row))
-        nodes = {
-            node: result["reason"]
-            for node, result in (row.get("nodes") or {}).items()
-            if result["verdict"] == "violated" and node in failing
-        }
         conditions = list(_conditions(self.scenario, row))
-        causes = sorted(_causes(row), key=lambda cause: failure_rank([cause]))
-        at_s = failure_time(row, max(start, end))
-        violation = Violation(row["name"], row["reason"], at_s, nodes, causes=causes)
+        causes = causes_of(row) or sorted(_causes(row), key=lambda cause: failure_rank([cause]))
+        causes += (cause for cause in _causes(row) if cause not in causes)
+        at_s = max(start, end) if (decided_s := deciding_time(row)) is None else decided_s
+        violation = Violation(title(row), at_s, failing_nodes(row), observed(row), causes=causes)
         failed_first = sorted(conditions, key=lambda condition: violation.rank(condition[0]))
         for leaf, negated in failed_first:
             violation.charts += self._charts(leaf, negated, violation, start)
-        worst = (cause for cause in causes if failure_rank([cause]) == failure_rank(causes))
-        is_unavailable = any(one.kind == "unresponsive" or one.condition in _AVAILABILITY for one in worst)
+        is_unavailable = any(
+            one.kind == "unresponsive" or one.condition in _AVAILABILITY for one in causes[:1]
+        )
         if is_unavailable:  # nodes were down or silent, so their states are the most relevant chart
             violation.charts.insert(0, Chart("state"))
         else:
@@ -197,7 +194,8 @@ class Explainer:
         # For any other predicate, plot its fact. After a fork, show the nodes' block hashes first.
         # ``lag`` is how far a node may be below the highest one.
         lag = predicate.charted_lag(of_blocks=fact in self.blocks)
-        forked = any(cause.kind == "fork" for cause in violation.causes_of(leaf))
+        charted = conflict_heights(self.verdict, [fact]).get(fact)  # the page has the hashes of one height
+        forked = any(cause.kind == "fork" and cause.height == charted for cause in violation.causes_of(leaf))
         hashes = [Chart(f"hash:{fact}", expected)] if forked else []
         return [*hashes, Chart(track, expected, lag=lag)] if fact else []
 
@@ -234,7 +232,7 @@ class Explainer:
         first_matches = [
             (node, printable(lines[node][0].text)) for node in violation.nodes if lines.get(node)
         ]
-        violation.matches.update(first_matches[:MAX_NODE_GROUPS])
+        violation.matches.update(first_matches[:MAX_MATCHES])
         return Chart(key, expected="none", bound=0)
 
     def _workload_charts(
@@ -245,8 +243,8 @@ class Explainer:
         If the predicate looks for anomalies (lost, duplicated or stale requests), the chart counts them by
         node. For any other predicate, it shows the success rate.
 
-        ``violation`` is updated too. It gets the affected nodes and an example request. Its time (``at_s``)
-        moves to that of a register anomaly, or of the first lost or duplicated write.
+        ``violation`` is updated too. It gets an example request, and nodes if it has none. Its time
+        (``at_s``) moves to that of a register anomaly, or of the first lost or duplicated write.
         """
         kind = _ANOMALIES.get(predicate.name)
         # For a register workload, show the operations that cannot be linearized.
@@ -265,8 +263,7 @@ class Explainer:
                 yield Chart(key, predicate.name)
             elif request_keys and (send_times_by_node := Anomalies(load, kind).by_node()):
                 self.tracks[key] = self._anomaly_track(key, load, kind, send_times_by_node)
-                for node, times in send_times_by_node.items():
-                    violation.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
+                violation.nodes = violation.nodes or list(send_times_by_node)
                 violation.request = self._blamed_request(load, kind, request_keys)
                 if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
                     violation.at_s = min(violation.at_s, self._first_anomaly_s(send_times_by_node))

@@ -62,7 +62,7 @@ def test_cpu_quota_is_unverified_if_the_node_was_never_throttled():
     assert found.effective is None
     assert found.reason == (
         "n1: the node used at most 2.13% of a core and was never throttled, so the quota of 20% had no "
-        "effect; add a workload, or lower 'cpu'"
+        "effect; send it more requests, or lower 'cpu'"
     )
     one, _ = fault(starved((10.4, cpu(5.0, 0.0)), cpu=0.2))
     assert one.reason == "n1: CPU usage was not measured"

@@ -39,7 +39,7 @@ def details(verdict):
     return {label: " ".join(lines) for label, lines in run_digest(verdict.to_json()).items[0].details}
 
 
-def test_a_failed_recovery_names_its_line_and_only_the_nodes_that_still_fail_with_their_versions():
+def test_a_failed_recovery_names_its_line_and_the_nodes_that_missed_the_deadline_with_their_versions():
     def facts(t, node):
         until = {"n3": 20, "n4": 99}.get(node, 0)
         return {**chain(t), "synced": not 10 < t < until, "version": "v2" if node == "n4" else "v1"}
@@ -49,10 +49,8 @@ def test_a_failed_recovery_names_its_line_and_only_the_nodes_that_still_fail_wit
     events = Journal(World(names(4), facts), 30).split(10, 14, SIDES).events()
     verdict = judge(load(text + OWN_CHECKS_YAML, file="some/split.yaml").scenario, events)
     (result,) = verdict.expectations
-    assert (result.source, result.causes[0].nodes) == ("split.yaml:4", ("n4",))
-    assert result.nodes["n3"].verdict == "violated"
-    assert details(verdict)["saw"].startswith("n4 (v2):")
-    assert "n3" not in str(details(verdict))
+    assert (result.source, result.causes[0].nodes) == ("split.yaml:4", ("n3", "n4"))
+    assert details(verdict)["saw"].startswith("n3 (v1) n4 (v2):")
 
 
 def with_failed_query(fact):
@@ -79,10 +77,16 @@ def test_an_inconclusive_run_names_the_failed_query_of_the_fact_that_it_lacks(fa
         (advice.OR_ALLOW_GAPS, ", missing: 10%"),
         (advice.EXPECT_CONNECTED, "}, {before: faults, that: connected"),
         (advice.LONGER_RUN, "}, {after: faults, within: 5s, that: up"),
+        (advice.EXPECT_RECOVERY.format("crash"), "}, {after: crash, within: 5s, that: up"),
+        (advice.WAIT_FOR_RISE.format("height"), "}, {before: faults, that: {progress: height}"),
+        (advice.OR_ALWAYS, "}, {always: up"),
     ],
 )
 def test_no_remedy_proposes_what_the_scenario_has(remedy, addition):
-    text = NETWORK + "timeline: [{at: 1s, for: 1s, kill: n1}]\nexpect: [{always: up%s}]\n"
+    text = (
+        NETWORK
+        + "timeline: [{at: 1s, for: 1s, kill: n1, name: crash}]\nexpect: [{during: crash, that: up%s}]\n"
+    )
     lacking, having = (load(text % part + OWN_CHECKS_YAML).scenario for part in ("", addition))
     assert fitted(remedy, lacking.expect[0], lacking) == remedy
     assert remedy not in fitted(remedy, having.expect[0], having)
