@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
-from dataclasses import replace
-from math import inf
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,19 +16,20 @@ from runner.reports.html.log_reading import NodeLogs
 from runner.reports.html.log_text import DEFECT, compact
 from runner.reports.html.merged_logs import read_lines
 
-MAX_CHARS = 160
-MAX_CHARS_WITH_CAUSE = 300
-MAX_TOTAL_CHARS = 560
+USUAL_CHARS, MAX_CHARS = 180, 330
+"""A quote is longer than usual if it is a node's reason for a rejection, or names a cause near its end."""
+MAX_TOTAL_CHARS = 600
 """With more, the weakest lead would push the others off the first screen."""
-_CHARS_AFTER_CAUSE = 50
+_CHARS_AFTER_CAUSE = 70
+_ERROR_FIELD = re.compile(r"\b(?:err|error|reason)[=:]")
 
 
 class _Run(NamedTuple):
-    """A stored run. Without a steady state, ``zero`` is None."""
+    """A stored run. Without a steady state, ``zero`` is its start, so that every line counts as new."""
 
     logs: NodeLogs
     names: list[str]
-    zero: float | None
+    zero: float
     end: float
 
 
@@ -46,18 +46,18 @@ def log_quotes(verdict: Record, folder: Path | None, previous: Path | None = Non
         return []
     if not (run := _read(folder)):
         return []
-    zero = run.zero or 0.0
+    zero = run.zero
     at_s = row.get("failed_s")
     focus = Focus.at(run.end - zero if at_s is None else at_s, verdict, failing_nodes(row) if row else ())
-    if run.zero is None:
-        focus = replace(focus, fault_s=-inf, last_fault_s=-inf)
     contrast = Contrast(focus, run.logs.context, zero, run.names, _templates(previous, focus))
     leads = leads_among(kinds_of(read_lines(run.logs, run.names, zero, focus), contrast))
     quoted = " ".join(one.text for cause in main for one in cause.seen) or " ".join(
         verdict.get("reasons", ())[:1]
     )
     quotes = [
-        (lead.example.t, _quote(lead)) for lead in leads if not says_the_same(lead.wording, quoted, 0.9)
+        (lead.example.t, _quote(lead, is_partial=run.logs.partial))
+        for lead in leads
+        if not says_the_same(lead.wording, quoted, 0.9)
     ]
     while len(quotes) > 1 and sum(len(text) for _, text in quotes) > MAX_TOTAL_CHARS:
         quotes.pop()
@@ -81,25 +81,32 @@ def _read(folder: Path | None) -> _Run | None:
     try:
         events = logs.observe(Reader(folder / "journal.jsonl").events(brief=lambda: True))
         last = {event["event"]: event for event in events}
-    except JournalError:
+    except JournalError, KeyError, ValueError:
         return None
     end = last.get("heal") or last.get("sample") or last.get("end") or last["run"]
     return _Run(
-        logs, [node["name"] for node in last["run"]["nodes"]], last.get("steady", {}).get("zero"), end["t"]
+        logs,
+        [node["name"] for node in last["run"]["nodes"]],
+        last.get("steady", {}).get("zero", 0.0),
+        end["t"],
     )
 
 
 def _templates(folder: Path | None, focus: Focus) -> Counter[str]:
     run = _read(folder)
-    lines = read_lines(run.logs, run.names, run.zero or 0.0, focus) if run else ()
+    lines = read_lines(run.logs, run.names, run.zero, focus) if run else ()
     return Counter(line.template for line in lines)
 
 
-def _quote(lead: Kind) -> str:
+def _quote(lead: Kind, *, is_partial: bool) -> str:
     """Quote the start of a line as the page shows it, so that the page's search finds it."""
     text = " ".join(compact(lead.example.text).split())
-    cause = DEFECT.search(text, 0, MAX_CHARS_WITH_CAUSE)
-    limit = MAX_CHARS_WITH_CAUSE if lead.example.requests else MAX_CHARS
-    end = text.find(" ", max(limit, cause.end() + _CHARS_AFTER_CAUSE if cause else 0))
+    causes = (
+        found.end() for pattern in (DEFECT, _ERROR_FIELD) for found in pattern.finditer(text, 0, MAX_CHARS)
+    )
+    limit = max(causes, default=0) + _CHARS_AFTER_CAUSE
+    end = text.find(" ", min(MAX_CHARS, max(limit, MAX_CHARS if lead.example.requests else USUAL_CHARS)))
     text = text if end < 0 else f"{text[:end]} …"
-    return f"{lead.example.node}: {text}" + (f" (×{lead.times})" if lead.times > 1 else "")
+    return f"{lead.example.node}: {text}" + (
+        f" (×{lead.times}{' or more' * is_partial})" if lead.times > 1 else ""
+    )

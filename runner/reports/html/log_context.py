@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter, defaultdict, deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from functools import partial
+from functools import cached_property, partial
 from math import inf
 from typing import Any, NamedTuple
 
@@ -99,15 +100,23 @@ class LogContext:
         return next((stop for stop in stops if stop.began - SLACK_S <= t < stop.restarted - TICK_S / 2), None)
 
     def is_during_peer_stop(self, node: str, t: float) -> bool:
-        """Return whether another node was stopping at a time, and this node had been running since before."""
-        restarts = [stop.restarted - TICK_S for stop in self._stops.get(node, ())]
-        return any(
-            stop.began <= t <= stop.end + SLACK_S < inf
-            and not any(stop.began <= own <= t for own in restarts)
-            for peer, stops in self._stops.items()
-            if peer != node
-            for stop in stops
-        )
+        """Return whether any node was stopping at a time, and this node has not begun to stop with it."""
+        index = bisect_right(self._stop_periods, (t, inf))
+        if not index or t > self._stop_periods[index - 1][1]:
+            return False
+        began = self._stop_periods[index - 1][0]
+        return not any(began <= stop.began <= t for stop in self._stops.get(node, ()))
+
+    @cached_property
+    def _stop_periods(self) -> list[tuple[float, float]]:
+        """The disjoint periods in which any node was stopping."""
+        periods: list[tuple[float, float]] = []
+        stops = (stop for own in self._stops.values() for stop in own if stop.end < inf)
+        for began, end in sorted((stop.began, stop.end + SLACK_S) for stop in stops):
+            if periods and began <= periods[-1][1]:
+                began, end = periods[-1][0], max(end, periods.pop()[1])
+            periods.append((began, end))
+        return periods
 
     def precedes_crash(self, node: str, t: float) -> bool:
         """Return whether the node exited unexpectedly just after a time."""

@@ -27,8 +27,8 @@ from runner.reports.html.log_text import CRASH, ERROR, INFO
 REJECTED = "rejected a request: "
 MAX_LEADS = 3
 MIN_SCORE = 4.0
-MAX_SCORE_GAP = 3.5
-"""A kind that is this far behind the best is no lead."""
+MAX_GAP, MAX_INFO_GAP = 3.5, 2.0
+"""A kind that is further behind the best is no lead."""
 NEAR_S = 1.0
 MIN_REPEATS = 10
 FEW_KINDS = 3
@@ -56,7 +56,7 @@ class Focus:
 
     at_s: float
     fault_s: float
-    """The start of the first fault; -inf if the run had no steady state."""
+    """The start of the first fault."""
     healed_s: float
     """The end of the last fault before ``at_s``."""
     nodes: frozenset[str] = frozenset()
@@ -157,13 +157,15 @@ class Kind:
     def suspects(self) -> list[Line]:
         """The lines that may belong to the failure: since the first fault, and not provoked by Seatrial."""
         focus, first = self.contrast.focus, self.lines[0]
-        if self.is_usage or (self.level == INFO and log_text.STACK_FRAME.match(first.text)):
+        if self.is_usage or (
+            self.level == INFO and (not self.is_new or log_text.STACK_FRAME.match(first.text))
+        ):
             return []
         lines = [line for line in self.lines if focus.fault_s <= line.t < focus.until_s]
         if not lines or self._is_provoked_by_workload():
             return []
         context, zero = self.contrast.context, self.contrast.zero
-        if self.level < CRASH and not self.names_defect:
+        if self.level < CRASH and not self.names_defect and not self._precedes_crash(lines):
             lines = [line for line in lines if not context.is_during_peer_stop(line.node, zero + line.t)]
         return [line for line in lines if not self.contrast.is_in_stop(line)]
 
@@ -230,6 +232,11 @@ class Kind:
         is_echo = unanswered >= MIN_REPEATS / 2 and abs(own - unanswered) <= 0.15 * unanswered
         return is_echo or bool(log_text.DISCONNECTION.search(self.wording))
 
+    def _precedes_crash(self, lines: Iterable[Line]) -> bool:
+        context, zero = self.contrast.context, self.contrast.zero
+        is_logged_problem = self.level > INFO and not self.lines[0].requests
+        return is_logged_problem and any(context.precedes_crash(line.node, zero + line.t) for line in lines)
+
     def _content_points(self) -> float:
         points = _LEVEL_POINTS[self.level] + 2.0 * self.is_rare
         if self.names_defect:
@@ -248,13 +255,9 @@ class Kind:
         return 3.0 if healthy else 1.5
 
     def _time_points(self) -> float:
-        focus, contrast, example = self.contrast.focus, self.contrast, self.example
+        focus, example = self.contrast.focus, self.example
         times = [line.t for line in self.suspects if line.node == example.node]
-        if self.level > INFO and any(
-            contrast.context.precedes_crash(line.node, contrast.zero + line.t)
-            for line in self.suspects
-            if not line.requests
-        ):
+        if self._precedes_crash(self.suspects):
             return 2.5
         if example.requests:
             has_words = len(_WORD.findall(self.wording)) > 1  # more than a status
@@ -276,7 +279,7 @@ class Kind:
             before = [line for line in self.lines if line.t < focus.fault_s]
             usual = _rate(before, focus.fault_s - before[0].t)
             rate = _rate(self.suspects, self.suspects[-1].t - self.suspects[0].t)
-            is_flood = self.level and self.times >= MIN_REPEATS and rate >= MIN_REPEATS * usual
+            is_flood = self.times >= MIN_REPEATS and rate >= MIN_REPEATS * usual
             return points - (2.5 if is_flood else 8.0)
         return points - 1.0 * (self.lines[0].t < focus.last_fault_s)
 
@@ -320,8 +323,10 @@ def leads_among(kinds: Iterable[Kind]) -> list[Kind]:
     problems = [kind for kind in ranked if kind.level or kind.sounds_wrong]
     leads: list[Kind] = []
     for kind in problems:
-        if len(leads) == MAX_LEADS or kind.score < problems[0].score - MAX_SCORE_GAP:
+        if len(leads) == MAX_LEADS:
             break
+        if kind.score < problems[0].score - (MAX_GAP if kind.level else MAX_INFO_GAP):
+            continue
         pairs = (sorted((kind.wording, lead.wording), key=len) for lead in leads)
         if not any(says_the_same(shorter, longer) for shorter, longer in pairs):
             leads.append(kind)

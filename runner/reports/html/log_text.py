@@ -45,6 +45,9 @@ REQUEST = re.compile(
     r"rpc|request|response|client|broadcast|subscri|http|\btxs?\b|transaction", re.IGNORECASE
 )
 _FIELD_NAME = re.compile(r"[\w.-]+=")
+_ALL_CLEAR = re.compile(
+    r"(?i)\bno (?:\w+ ){0,2}(?:errors|inconsistencies|conflicts|corruption)\b|\b0 (?:failed|errors)\b"
+)
 _STAMP = re.compile(
     r"(?:\[\d+\] |\d+:[A-Z] )?\[?(?:[\d/-]{5,10}[T |]|\d\d \w{3} \d{4} )?"
     r"\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?\]? "
@@ -61,12 +64,12 @@ def level_of(line: str) -> int:
         return _LEVELS[entry.level]
     if BAD_OPTION.match(line):
         return ERROR
-    return WARNING if PROBLEM.search(line) and not STACK_FRAME.match(line) else INFO
+    return WARNING if PROBLEM.search(_ALL_CLEAR.sub("", line)) and not STACK_FRAME.match(line) else INFO
 
 
 def wording(line: str) -> str:
     """Return the words of a line's message and values, without its variable parts and its fields' names."""
-    return _FIELD_NAME.sub("", log_template(line))
+    return _FIELD_NAME.sub("", log_template(_ALL_CLEAR.sub("", line)))
 
 
 def names_defect(words: str) -> bool:

@@ -1,6 +1,12 @@
-"""The leads of a failure: chosen by contrast, different from each other, and found in the page's logs."""
+"""The leads of a failure: chosen by contrast, different from each other, and found in the page's logs.
+
+``refusals.json.xz`` has the warnings and errors of real programs that a gate refused, each kind trimmed to a
+few lines. Their ``telling`` lines are model-labelled.
+"""
 
 import json
+import lzma
+from pathlib import Path
 
 import pytest
 
@@ -21,10 +27,11 @@ FAILURE = {
     "nodes": {"n2": {"verdict": "violated"}},
 }
 VERDICT = {"faults": FAULTS, "expectations": [FAILURE]}
+REFUSALS = json.loads(lzma.decompress(Path(__file__).with_name("refusals.json.xz").read_bytes()))
 WORKLOAD = {"t": 0.5, "event": "workload", "prefix": "st1a2b"}
 
 
-def stored(folder, lines, *events, steady=True):
+def stored(folder, lines, *events, steady=True, names=NODES, end=40):
     """Store a run with these (time, node, text) in its logs. The steady state is at time 0."""
     (folder / "logs").mkdir(parents=True)
     times = {}
@@ -33,9 +40,9 @@ def stored(folder, lines, *events, steady=True):
             file.write(text + "\n")
             times.setdefault(node, []).append((file.tell(), t - 0.1, t + 0.1))
     (folder / "logs" / "times.json").write_text(json.dumps(times))
-    header = {"t": 0, "event": "run", "schema": 0, "revision": 2, "nodes": [{"name": name} for name in NODES]}
+    header = {"t": 0, "event": "run", "schema": 0, "revision": 2, "nodes": [{"name": name} for name in names]}
     journal = [header, *[{"t": 0, "event": "steady", "zero": 0.0}] * steady, *events]
-    journal.append({"t": 40, "event": "end", "why": "violated", "over": 40})
+    journal.append({"t": end, "event": "end", "why": "violated", "over": end})
     (folder / "journal.jsonl").write_text("".join(json.dumps(event) + "\n" for event in journal))
     return folder
 
@@ -60,6 +67,7 @@ STOP = [
         pytest.param([(1, "n1", NOISE), (29, "n2", NOISE)], [], id="before the faults"),
         pytest.param([(3, "n2", NOISE)], [], id="earlier fault"),
         pytest.param([(12.05, "n2", NOISE)], STOP, id="graceful stop"),
+        pytest.param([(11.5, "n2", NOISE)], [{**one, "node": "n1"} for one in STOP], id="stop of a peer"),
         pytest.param([(41, "n2", NOISE)], [], id="teardown"),
         pytest.param([(29, "n2", "ERROR timed out waiting for tx")], [WORKLOAD], id="timeout"),
         pytest.param(
@@ -121,3 +129,10 @@ def test_a_line_that_the_violation_quotes_is_not_repeated(tmp_path):
     crash = {"condition": "no_crash", "seen": [{"nodes": ["n2"], "text": "exited: panic: nil map in store"}]}
     verdict = {"faults": FAULTS, "expectations": [{**FAILURE, "causes": [crash]}]}
     assert log_quotes(verdict, stored(tmp_path, [(30, "n2", "panic: nil map in store")])) == []
+
+
+@pytest.mark.parametrize("name", REFUSALS)
+def test_the_first_lead_of_a_real_refusal_is_its_telling_line(tmp_path, name):
+    case = REFUSALS[name]
+    folder = stored(tmp_path, case["lines"], *case["events"], names=case["names"], end=99)
+    assert case["telling"] in log_quotes(case["verdict"], folder)[0]
