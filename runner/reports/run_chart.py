@@ -20,6 +20,7 @@ LANE, GAP, PLOT = 22, 14, 84
 MAX_FAULTS, MAX_EXPECTATIONS, MAX_CURVES = 12, 14, 40
 BEFORE_S = 2.0
 """How much of the time before the steady state is shown."""
+_PROCESS_FAULTS = ("kill", "pause", "upgrade", "power_loss", "interrupt_start", "churn")
 
 
 _Curve = list[tuple[float, float]]
@@ -158,12 +159,11 @@ def _draw_fault_interval(canvas: Canvas, fault: Mapping[str, Any], interval: Map
     start = interval.get("started_s")
     if start is None:
         return
-    end = _first_not_none(interval.get("ended_s"), canvas.end_s)
+    end, active_until = interval_ends(fault, interval, canvas.end_s)
     title = f"{fault['name']}: applied from {format_duration(start)} to {format_duration(end)}"
     canvas.bar(start, end, y=canvas.y + 4, height=13, kind="fault", title=title)
     effective_s = interval.get("effective_s")
     if effective_s is not None:
-        active_until = _first_not_none(interval.get("healed_s"), end)
         canvas.bar(effective_s, active_until, y=canvas.y + 7, height=7, kind="force", title="verified active")
 
 
@@ -176,8 +176,26 @@ def _draw_fault_warning(canvas: Canvas, fault: Mapping[str, Any]) -> None:
     else:
         return
     last_interval = (fault.get("intervals") or [{}])[-1]
-    last_end = _first_not_none(last_interval.get("ended_s"), canvas.end_s)
+    last_end, _ = interval_ends(fault, last_interval, canvas.end_s)
     canvas.annotate(last_end, canvas.y + 14, warning, "violated small")
+
+
+def interval_ends(fault: Mapping[str, Any], interval: Mapping[str, Any], end_s: float) -> tuple[float, float]:
+    """Return when a fault's interval ended, and when that was verified. ``end_s`` is the end of the chart.
+
+    An upgrade that is not undone is over once the new version runs, although its interval lasts. An action
+    without a duration, such as a restart or an overload, lasts until it is seen to be complete.
+    """
+    if _is_lasting_upgrade(fault):
+        end = _first_not_none(interval.get("effective_s"), interval.get("started_s"))
+        return end, end
+    end = _first_not_none(interval.get("ended_s"), end_s)
+    verified = _first_not_none(interval.get("healed_s"), end)
+    return verified if end == interval.get("started_s") else end, verified
+
+
+def _is_lasting_upgrade(fault: Mapping[str, Any]) -> bool:
+    return fault["kind"] == "upgrade" and fault.get("healed") is None
 
 
 def _first_not_none(*values: float | None) -> float:
@@ -360,11 +378,14 @@ def window(
         return start_s, 0.0
     if phase == "always":
         return 0.0, end_s
-    intervals = _intervals_of(faults, name=row.get("of") or "")
+    own = _intervals_of(faults, name=row.get("of") or "")
+    intervals = [interval for _, interval in own]
     ends = [interval["ended_s"] for interval in intervals if interval.get("ended_s") is not None]
     # An ``after`` window opens when the last fault ends. Without a deadline, it is drawn 3 s long.
     if phase == "after":
-        opens = max(ends, default=0.0)
+        # A fault that stays has no end to recover from, unless the row is about that fault alone.
+        ended = [one for one in own if _is_lasting_upgrade(one[0]) or not one[0].get("permanent")]
+        opens = max((_recovery_start(*one) for one in ended or own), default=0.0)
         return opens, min(opens + _first_not_none(row.get("within_s"), 3.0), end_s)
     # A ``during`` window opens ``within_s`` after the first fault takes effect, and closes as the last ends.
     starts = [
@@ -374,14 +395,24 @@ def window(
     return min(starts, default=0.0) + grace_s, max(ends, default=end_s)
 
 
-def _intervals_of(faults: Sequence[Mapping[str, Any]], name: str) -> list[Mapping[str, Any]]:
-    """Return the intervals of the faults that an expectation refers to by ``name``.
+def _recovery_start(fault: Mapping[str, Any], interval: Mapping[str, Any]) -> float:
+    """Return the time from which a recovery counts. It awaits the return of a process, but not of traffic."""
+    if fault.get("permanent") and not _is_lasting_upgrade(fault):
+        return _first_not_none(interval.get("started_s"))
+    end, verified = interval_ends(fault, interval, 0.0)
+    return verified if fault["kind"] in _PROCESS_FAULTS else end
+
+
+def _intervals_of(
+    faults: Sequence[Mapping[str, Any]], name: str
+) -> list[tuple[Mapping[str, Any], Mapping[str, Any]]]:
+    """Return each (fault, interval) that an expectation refers to by ``name``.
 
     The name is that of one occurrence (``split.2``) or of a step (``split``). "faults" and "" select all.
     """
-    intervals: list[Mapping[str, Any]] = []
+    intervals: list[tuple[Mapping[str, Any], Mapping[str, Any]]] = []
     for fault in faults:
         step = str(fault["name"]).split(".")[0]
         if name in ("", "faults", fault["name"], step):
-            intervals += fault.get("intervals") or ()
+            intervals += ((fault, interval) for interval in fault.get("intervals") or ())
     return intervals

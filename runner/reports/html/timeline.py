@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from runner.reports.formatting import fault_label, format_duration
-from runner.reports.run_chart import recovery_marker, window
+from runner.reports.run_chart import interval_ends, recovery_marker, window
 
 BEFORE_S = 3.0
 """How much of the time before the steady state is shown."""
@@ -98,16 +98,18 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
     bars: list[dict[str, Any]] = []
     first_active = last_end = 0.0
     for number, interval in enumerate(fault.get("intervals") or ()):
-        start, end = interval.get("started_s"), interval.get("ended_s")
+        start, effective_s = interval.get("started_s"), interval.get("effective_s")
         if start is None:
             continue
-        end = scale.end_s if end is None else end
-        bars += _interval_bars(interval, start, end, scale)
+        end, active_until = interval_ends(fault, interval, scale.end_s)
+        title = f"applied from {format_duration(start)} to {format_duration(end)}"
+        bars.append(scale.bar(start, end, kind="fault", title=title))
+        if effective_s is not None:
+            bars.append(scale.bar(effective_s, active_until, kind="force", title="verified active"))
         if number == 0:
-            effective_s = interval.get("effective_s")
             first_active = start if effective_s is None else effective_s
         last_end = end
-    warning = _fault_warning(fault)
+    warning = _fault_warning(fault) if bars else "not run"
     return _row(
         fault_label(fault),
         title=f"Show the network while {fault['name']} was active",
@@ -118,19 +120,6 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
         is_fault=True,
         **(_annotation(scale, last_end, warning) if warning else {}),
     )
-
-
-def _interval_bars(
-    interval: Mapping[str, Any], start: float, end: float, scale: Scale
-) -> list[dict[str, Any]]:
-    """Return a bar for a fault applied from ``start`` to ``end``, and one for any verified effect."""
-    title = f"applied from {format_duration(start)} to {format_duration(end)}"
-    bars = [scale.bar(start, end, kind="fault", title=title)]
-    effective_s, healed_s = interval.get("effective_s"), interval.get("healed_s")
-    if effective_s is not None:
-        active_until = end if healed_s is None else healed_s
-        bars.append(scale.bar(effective_s, active_until, kind="force", title="verified active"))
-    return bars
 
 
 def _fault_warning(fault: Mapping[str, Any]) -> str:
