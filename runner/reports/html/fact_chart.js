@@ -34,9 +34,11 @@ class FactChart {
     this.width = this.canvas.parentElement.clientWidth;
     this.colours = new Colours(run);
     this.range = [run.sampleAt(view.from), run.sampleAt(view.to)];
-    this.x = (at) => this.width * Math.max(0, Math.min(1, at < run.samples ? view.share(run.times[at]) : 1));
+    this.x = (seconds) => this.width * Math.max(0, Math.min(1, view.share(seconds)));
     $("axis").replaceChildren();
     const pen = penFor(this.canvas, this.width, this.height);
+    pen.fillStyle = this.colours.fill(pen, HATCHED);
+    run.ends.forEach((end, at) => pen.fillRect(this.x(end), 0, this.x(run.times[at + 1] ?? Infinity) - this.x(end), this.height));
     if (numeric) this.drawLines(pen, all); else rows.forEach((series, i) => this.drawBars(pen, series, CHART.top + i * CHART.row));
   }
 
@@ -47,7 +49,7 @@ class FactChart {
   }
 
   drawLines(pen, all) {
-    const { colours, limits } = this, [first, last] = this.range;
+    const { colours, limits } = this, { times, ends } = this.run, [first, last] = this.range;
     let low = Infinity, high = -Infinity;
     for (const values of [...all.map((s) => s.values), limits || []]) for (let at = first; at <= last; at++) {
       if (Number.isFinite(values[at])) { low = Math.min(low, values[at]); high = Math.max(high, values[at]); }
@@ -64,8 +66,8 @@ class FactChart {
       Object.assign(pen, { strokeStyle: colours.of(colour), lineWidth: width });
       pen.beginPath();
       for (const [from, to, value] of this.spans(values)) {
-        pen[Number.isFinite(values[from - 1]) ? "lineTo" : "moveTo"](this.x(from), y(value));
-        pen.lineTo(this.x(to), y(value));
+        pen[Number.isFinite(values[from - 1]) && ends[from - 1] === times[from] ? "lineTo" : "moveTo"](this.x(times[from]), y(value));
+        pen.lineTo(this.x(ends[to - 1]), y(value));
       }
       pen.stroke();
     };
@@ -80,7 +82,7 @@ class FactChart {
   // Yield [first sample, end sample, value] for each visible period with one known value.
   *spans(values) {
     for (let from = this.range[0], to; from <= this.range[1]; from = to) {
-      for (to = from + 1; to <= this.range[1] && values[to] === values[from];) to++;
+      for (to = from + 1; to <= this.range[1] && values[to] === values[from] && this.run.ends[to - 1] === this.run.times[to];) to++;
       if (Number.isFinite(values[from])) yield [from, to, values[from]];
     }
   }
@@ -91,12 +93,13 @@ class FactChart {
     pen.fillStyle = colours.of("line");
     pen.fillRect(0, top + CHART.row / 2, this.width, 1);
     for (const [from, to, value] of this.spans(series.values)) {
-      const left = this.x(from), width = Math.max(1, this.x(to) - left - 1), text = run.formatValue(track, series.nodes[0], from);
-      pen.fillStyle = track.kind === "state" ? colours.states[value] : colours.text(track, value);
+      const left = this.x(run.times[from]), width = Math.max(1, this.x(run.ends[to - 1]) - left - 1), text = run.formatValue(track, series.nodes[0], from);
+      const colour = track.kind === "state" ? colours.states[value] : colours.text(track, value);
+      pen.fillStyle = colours.fill(pen, colour);
       pen.fillRect(left, top + 2, width, CHART.row - 4);
       const fits = Math.floor((text.length * (width - 8)) / pen.measureText(text).width);
       if (fits < Math.min(text.length, 6)) continue;
-      pen.fillStyle = bytesOf(pen.fillStyle)[1] > 120 ? "#000" : "#fff";
+      pen.fillStyle = colour === HATCHED ? colours.of("ink") : bytesOf(colour)[1] > 120 ? "#000" : "#fff";
       pen.fillText(fits < text.length ? `${text.slice(0, fits - 2)}…` : text, left + 4, top + CHART.row / 2);
     }
   }
@@ -104,6 +107,7 @@ class FactChart {
   // List the values at the cursor, those of failing nodes first.
   show(at) {
     const { run, track } = this, items = [];
+    if (at === run.samples) return $("values").replaceChildren(element("li", "", "Not observed at this time"));
     for (const failing of [true, false]) {
       const groups = new Map();
       run.names.forEach((_, node) => {

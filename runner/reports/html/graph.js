@@ -61,15 +61,16 @@ class Graph {
     pen.strokeStyle = colours.of("soft");
     pen.globalAlpha = few ? 0.6 : 0.18;
     pen.beginPath();
-    if (run.graph) for (const [a, b] of run.connectionsAt(at).values()) { pen.moveTo(...this.places[a]); pen.lineTo(...this.places[b]); }
+    if (run.graph && at < run.samples) for (const [a, b] of run.connectionsAt(at).values()) { pen.moveTo(...this.places[a]); pen.lineTo(...this.places[b]); }
     pen.stroke();
     pen.globalAlpha = 1;
     const size = few ? 9 : Math.max(2, 8 - Math.log2(run.names.length / 60) * 1.4);
     pen.textAlign = "center";
-    run.names.forEach((name, i) => {
+    run.names.forEach((_, i) => {
       const [x, y] = this.places[i], state = run.state.of[i][at];
       pen.beginPath(); pen.arc(x, y, size, 0, 2 * Math.PI);
-      pen.fillStyle = colours.node(i, at); pen.fill();
+      pen.fillStyle = colours.fill(pen, colours.node(i, at)); pen.fill();
+      if (colours.node(i, at) === HATCHED) { pen.strokeStyle = colours.of("hatch"); pen.lineWidth = 1; pen.stroke(); }
       if (few && run.cut && run.cut.of[i][at] > 0) { pen.strokeStyle = colours.of("force"); pen.lineWidth = 3; pen.stroke(); }
       if ([3, 4, 6].includes(state)) {
         pen.strokeStyle = colours.of(state === 3 ? "soft" : "ink"); pen.lineWidth = few ? 2 : 1;
@@ -77,7 +78,7 @@ class Graph {
         pen.moveTo(x + size, y - size); pen.lineTo(x - size, y + size); pen.stroke();
       }
       pen.fillStyle = colours.of(run.failing.has(i) ? "violated" : "ink");
-      if (few || (run.failing.has(i) && run.failing.size <= 10)) pen.fillText(name, x, y + size + 10, 90);
+      if (few || (run.failing.has(i) && run.failing.size <= 10)) pen.fillText(run.label(i, at), x, y + size + 10, 90);
     });
   }
 }

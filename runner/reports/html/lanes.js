@@ -19,7 +19,7 @@ class Lanes {
     const columns = Math.min(width, 2400), picture = new ImageData(columns, count);
     const colours = new Colours(run), paint = this.painter(colours), known = new Map();
     for (let x = 0; x < columns; x++) {
-      const at = run.sampleAt(this.view.timeAt((x + 0.5) / columns));
+      const at = run.observedAt(this.view.timeAt((x + 0.5) / columns));
       for (let i = 0; i < count; i++) {
         const colour = paint(this.order[i], at);
         if (!known.has(colour)) known.set(colour, bytesOf(colour));
@@ -31,6 +31,8 @@ class Lanes {
     small.getContext("2d").putImageData(picture, 0, 0);
     canvas.width = width; canvas.height = Math.round(high * count * ratio);
     const pen = canvas.getContext("2d");
+    pen.fillStyle = colours.fill(pen, HATCHED);
+    pen.fillRect(0, 0, canvas.width, canvas.height);
     pen.imageSmoothingEnabled = false;
     pen.drawImage(small, 0, 0, canvas.width, canvas.height);
     pen.fillStyle = colours.of("ground");
@@ -38,7 +40,6 @@ class Lanes {
     pen.fillStyle = colours.of("ink");
     const owner = (i) => run.participantOf.get(this.order[i]);
     if (high >= 8) for (let i = 1; i < count; i++) if (owner(i) !== owner(i - 1)) pen.fillRect(0, Math.round(i * high * ratio), canvas.width, ratio);
-    this.label(high, colours);
     this.high = high;
   }
 
@@ -48,29 +49,30 @@ class Lanes {
     if (track.kind === "state" || track.kind === "chain") return (i, at) => colours.node(i, at);
     if (track.kind === "text") return (i, at) => {
       const value = track.of[i][at];
-      return Number.isNaN(value) ? colours.of("unseen") : colours.text(track, value);
+      return Number.isNaN(value) ? HATCHED : colours.text(track, value);
     };
     const grows = track.key === "height" || track.key === "finalized", top = grows ? maxima(track, run.samples) : null;
     const size = (i, at) => (top ? top[at] - track.of[i][at] : Math.abs(track.of[i][at]));
     let most = 0;
     for (let i = 0; i < run.names.length; i++) for (let at = 0; at < run.samples; at++) most = Math.max(most, size(i, at) || 0);
     const shades = Array.from({ length: 17 }, (_, i) => mixColours(colours.of("low"), colours.of("high"), i / 16));
-    const unseen = colours.of("unseen"), scale = most || 1;
+    const scale = most || 1;
     this.scale = [grows ? "highest" : "0", `${Number(most.toFixed(2))} ${grows ? "behind" : track.unit}`.trim()];
     return (i, at) => {
       const value = size(i, at);
-      return Number.isNaN(value) ? unseen : shades[Math.ceil((16 * value) / scale)];
+      return Number.isNaN(value) ? HATCHED : shades[Math.ceil((16 * value) / scale)];
     };
   }
 
-  label(high, colours) {
-    const { run, order } = this, width = this.names.parentElement.clientWidth, step = Math.max(1, Math.ceil(13 / high));
+  // Draw the nodes' names, with their versions at a sample.
+  label(at) {
+    const { run, order, high } = this, colours = new Colours(run), width = this.names.parentElement.clientWidth, step = Math.max(1, Math.ceil(13 / high));
     const pen = penFor(this.names, width, high * order.length);
     pen.textAlign = "right";
     order.forEach((node, i) => {
       pen.fillStyle = colours.of(run.failing.has(node) ? "violated" : "ink");
       if (run.failing.has(node)) pen.fillRect(width - 3, i * high, 3, Math.max(high, 3));
-      if (i % step === 0) pen.fillText(run.names[node], width - 6, Math.max(6, (i + 0.5) * high), width - 6);
+      if (i % step === 0) pen.fillText(run.label(node, at), width - 6, Math.max(6, (i + 0.5) * high), width - 6);
     });
   }
 }

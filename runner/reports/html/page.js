@@ -1,4 +1,4 @@
-// Connects the report's parts through one time cursor and one zoom range, which the URL fragment records.
+// Connects the report's parts through one time cursor and one zoom range. The URL fragment records the view.
 
 const MIN_ZOOM_S = 0.5;
 const DRAG_PX = 6;
@@ -23,11 +23,11 @@ class TimeView {
   timeAt(share) { return this.from + share * (this.to - this.from); }
 }
 
-// Fill a fieldset with radio buttons, the first of which is checked.
-function addChoices(box, items, label, choose) {
+// Fill a fieldset with radio buttons.
+function addChoices(box, items, chosen, label, choose) {
   box.querySelectorAll("label").forEach((old) => old.remove());
-  items.forEach((item, i) => {
-    const choice = element("label", ""), input = Object.assign(element("input", ""), { type: "radio", name: box.id, checked: !i });
+  items.forEach((item) => {
+    const choice = element("label", ""), input = Object.assign(element("input", ""), { type: "radio", name: box.id, checked: item === chosen });
     input.addEventListener("change", () => choose(item));
     choice.append(input, element("span", "", label(item)));
     box.append(choice);
@@ -41,11 +41,9 @@ class Page {
     this.lanes = new Lanes(run, view);
     this.graph = new Graph(run);
     this.chart = $("chart") && new FactChart(run, view);
-    this.logs = $("logs") && new LogPanel(run, data.logs, (seconds) => this.seek(seconds));
-    addChoices($("pick"), run.tracks.filter((t) => t.kind !== "chain"), (t) => t.label, (t) => this.pick(t));
+    this.logs = $("logs") && new LogPanel(run, data.logs, (seconds) => this.seek(seconds), () => this.updateLink());
     this.listen();
     this.openLink();
-    this.drawLegend(run.state);
     document.body.dataset.ready = "yes";
   }
 
@@ -56,7 +54,7 @@ class Page {
       this.seek(Number(button.dataset.at));
       if (!$("trace").contains(button)) $("trace").scrollIntoView();
     });
-    click("[data-violation]", (button) => { this.select(Number(button.dataset.violation)); this.lanes.draw(); this.seek(this.opensAt); });
+    click("[data-violation]", (button) => { this.select(Number(button.dataset.violation)); this.seek(this.opensAt); });
     click("[data-zoom]", (button) => {
       const half = (Number(button.dataset.zoom) * (view.to - view.from)) / 2;
       this.zoom(this.seconds - half, this.seconds + half);
@@ -65,26 +63,45 @@ class Page {
     click("#link", (link) => navigator.clipboard?.writeText(link.href).then(() => { link.textContent = "Link copied"; }, () => {}));
     document.querySelectorAll("#trace .plot").forEach((plot) => plot.addEventListener("pointerdown", (event) => this.drag(plot, event)));
     $("lanes").addEventListener("pointermove", (event) => this.showTooltip(event));
-    $("all-nodes").addEventListener("toggle", () => this.table());
+    $("all-nodes").addEventListener("toggle", () => { this.table(); this.updateLink(); });
     addEventListener("hashchange", () => this.openLink());
     const again = () => { this.draw(); this.drawLegend(this.lanes.track); this.show(this.seconds); };
     new ResizeObserver(() => { if (this.width !== innerWidth) { this.width = innerWidth; again(); } }).observe(document.body);
     matchMedia("(prefers-color-scheme: dark)").addEventListener("change", again);
   }
 
-  // Apply a fragment such as #t=12.5&from=10&to=20&violation=2. Invalid parts take their defaults.
+  // Apply a fragment such as #t=12.5&from=10&to=20&violation=2&log-text=panic. Invalid parts take their defaults.
   openLink() {
-    const fields = new URLSearchParams(location.hash.slice(1)), { view } = this;
+    const fields = new URLSearchParams(location.hash.slice(1)), { run, view } = this;
     const number = (key, otherwise) => (Number.isFinite(parseFloat(fields.get(key))) ? parseFloat(fields.get(key)) : otherwise);
-    const violation = number("violation", 1) - 1;
+    const violation = number("violation", 1) - 1, tracks = run.tracks.filter((t) => t.kind !== "chain");
     view.set(number("from", view.start), number("to", view.limit));
-    this.select(this.violations[violation] ? violation : 0);
+    this.lanes.track = tracks.find((t) => t.key === fields.get("lanes")) ?? run.state;
+    addChoices($("pick"), tracks, this.lanes.track, (t) => t.label, (t) => this.pick(t));
+    $("all-nodes").open = fields.has("table");
+    this.logs?.restore(fields);
+    this.select(this.violations[violation] ? violation : 0, fields.get("chart"));
     this.draw();
+    this.drawLegend(this.lanes.track);
     this.show(number("t", this.opensAt));
   }
 
-  // Show one violation, and highlight its nodes.
-  select(index) {
+  updateLink() {
+    const { view, lanes, chart } = this, round = (t) => Number(t.toFixed(3));
+    const fields = {
+      t: round(this.seconds),
+      ...(view.isZoomed && { from: round(view.from), to: round(view.to) }),
+      ...(this.violation && { violation: this.violation + 1 }),
+      ...(chart && { chart: chart.track.key }),
+      ...(lanes.track !== this.run.state && { lanes: lanes.track.key }),
+      ...($("all-nodes").open && { table: 1 }),
+      ...this.logs?.fields(),
+    };
+    Object.assign($("link"), { href: `#${new URLSearchParams(fields)}`, textContent: "Link to this time" });
+  }
+
+  // Show one violation, and highlight its nodes. `chartKey` names the track to plot, if not the first.
+  select(index, chartKey) {
     const { run, chart } = this, violation = this.violations[index];
     this.violation = index;
     if (violation) {
@@ -94,8 +111,9 @@ class Page {
       document.querySelectorAll(".violation").forEach((part, i) => { part.hidden = i !== index; });
       document.querySelectorAll("[data-violation]").forEach((button, i) => button.setAttribute("aria-pressed", i === index));
       const charts = violation.charts.filter((c, i, all) => run.track(c.track) && all.findIndex((o) => o.track === c.track) === i);
-      addChoices($("charts"), charts, (c) => (c.track === "state" ? "Node state" : run.track(c.track).label), (c) => { chart.select(c); chart.show(this.at); });
-      chart.select(charts[0]);
+      const chosen = charts.find((c) => c.track === chartKey) ?? charts[0];
+      addChoices($("charts"), charts, chosen, (c) => (c.track === "state" ? "Node state" : run.track(c.track).label), (c) => { chart.select(c); this.show(this.seconds); });
+      chart.select(chosen);
     }
     this.logs?.filter();
   }
@@ -150,13 +168,14 @@ class Page {
     this.lanes.track = track;
     this.lanes.draw();
     this.drawLegend(track);
+    this.updateLink();
   }
 
   // Draw the legend of the lanes.
   drawLegend(track) {
     const colours = new Colours(this.run), entries = [];
     if (track.kind === "text") track.texts.slice(0, 12).forEach((text, i) => entries.push([colours.text(track, i), text]));
-    else if (track.kind === "number") entries.push([colours.of("low"), this.lanes.scale[0]], [colours.of("high"), this.lanes.scale[1]], [colours.of("unseen"), "not reported"]);
+    else if (track.kind === "number") entries.push([colours.of("low"), this.lanes.scale[0]], [colours.of("high"), this.lanes.scale[1]]);
     else {
       const seen = (row) => new Set(row.flatMap((r) => [...new Set(r)]));
       const chains = this.run.chain ? [...seen(this.run.chain.of)].filter((c) => !Number.isNaN(c)).sort((a, b) => a - b) : [];
@@ -164,9 +183,10 @@ class Page {
       const states = seen(this.run.state.of);
       this.run.states.forEach((state, i) => { if (states.has(i) && (i || !chains.length)) entries.push([colours.states[i], state]); });
     }
+    if (track !== this.run.state) entries.push([HATCHED, "not observed"]);
     $("key").replaceChildren(...entries.map(([colour, text]) => {
       const item = document.createElement("li"), box = document.createElement("i");
-      box.style.background = colour;
+      if (colour === HATCHED) box.className = "unobserved"; else box.style.background = colour;
       item.append(box, text);
       return item;
     }));
@@ -174,26 +194,29 @@ class Page {
 
   // Update everything that depends on the cursor.
   show(seconds) {
-    const { run, view } = this, at = run.sampleAt(seconds), round = (t) => Number(t.toFixed(3));
+    const { run, view } = this, at = run.observedAt(seconds);
     Object.assign(this, { seconds, at });
-    this.slider.value = at;
+    this.slider.value = run.sampleAt(seconds);
     this.slider.setAttribute("aria-valuetext", `${seconds.toFixed(1)} seconds`);
     $("trace").style.setProperty("--cursor", `${100 * view.share(seconds)}%`);
-    const range = view.isZoomed ? `&from=${round(view.from)}&to=${round(view.to)}` : "";
-    $("link").href = `#t=${round(seconds)}${range}${this.violation ? `&violation=${this.violation + 1}` : ""}`;
-    $("link").textContent = "Link to this time";
     this.chart?.show(at);
     this.logs?.show(seconds);
     this.graph.draw(at);
+    this.lanes.label(at);
+    this.updateLink();
     const count = (test) => run.names.filter((_, i) => !run.helpers.has(i) && test(i)).length;
     const chains = run.chain ? new Set(run.names.map((_, i) => run.chain.of[i][at]).filter((c) => !Number.isNaN(c))).size : 0;
     const parts = this.graph.components;
     const words = run.states.map((state, i) => [count((n) => run.state.of[n][at] === i), state]).filter(([n]) => n).map(([n, state]) => `${n} ${state}`);
     if (run.participants.length) words.unshift(`${run.participants.length} participants`);
-    if (run.graph) words.push(parts === 1 ? "all connected" : `${parts} components`);
+    if (run.graph && at < run.samples) words.push(parts === 1 ? "all connected" : `${parts} components`);
     if (chains > 1) words.push(`${chains} chains`);
     const cut = run.cut ? count((n) => run.cut.of[n][at] > 0) : 0;
     if (cut) words.push(`${cut} cut off from others`);
+    run.versions?.texts.forEach((version, i) => {
+      const nodes = count((n) => run.versions.of[n][at] === i);
+      if (nodes) words.push(`${nodes} on ${version}`);
+    });
     $("moment").textContent = formatTime(seconds, 1);
     $("summary").textContent = words.join(" · ");
     $("graph").setAttribute("aria-label", `The network at ${seconds.toFixed(1)} seconds: ${words.join(", ")}`);
@@ -215,13 +238,13 @@ class Page {
   hitTest(event) {
     const box = $("lanes").getBoundingClientRect(), share = (event.clientX - box.left) / box.width;
     const node = Math.floor((event.clientY - box.top) / this.lanes.high);
-    return [this.lanes.order[Math.max(0, Math.min(node, this.run.names.length - 1))], this.run.sampleAt(this.view.timeAt(share))];
+    return [this.lanes.order[Math.max(0, Math.min(node, this.run.names.length - 1))], this.view.timeAt(share)];
   }
 
   showTooltip(event) {
-    const [node, at] = this.hitTest(event), { run } = this;
+    const [node, seconds] = this.hitTest(event), { run } = this, at = run.observedAt(seconds);
     const lines = run.tracks.map((t) => `${t === run.state ? "state" : t.label.toLowerCase()}: ${run.formatValue(t, node, at)}`);
-    $("lanes").title = `${run.names[node]} at ${run.times[at].toFixed(1)} s\n${lines.join("\n")}`;
+    $("lanes").title = `${run.names[node]} at ${(run.times[at] ?? seconds).toFixed(1)} s\n${lines.join("\n")}`;
   }
 
   play() {
@@ -229,10 +252,9 @@ class Page {
     const begins = $("play").textContent === "Play";
     $("play").textContent = begins ? "Pause" : "Play";
     if (!begins) return;
-    if (this.at >= this.run.samples - 1) this.seek(this.view.start);
-    this.playing = setInterval(() => {
-      if (this.at >= this.run.samples - 1) this.play(); else this.seek(this.run.times[this.at + 1]);
-    }, 120);
+    const next = () => this.run.times[this.run.sampleAt(this.seconds) + 1];
+    if (next() === undefined) this.seek(this.view.start);
+    this.playing = setInterval(() => (next() === undefined ? this.play() : this.seek(next())), 120);
   }
 }
 

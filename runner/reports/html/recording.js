@@ -5,6 +5,8 @@
 const MISSING = null;
 const CHAINS = 8;
 const FEW = 60;
+const UNOBSERVED = 5;
+const MIN_GAP_S = 2;
 const $ = (id) => document.getElementById(id);
 const element = (tag, className, textContent = "") => Object.assign(document.createElement(tag), { className, textContent });
 const formatTime = (seconds, digits) => `${seconds >= 0 ? "+" : ""}${seconds.toFixed(digits)} s`;
@@ -32,15 +34,17 @@ function maxima(track, samples) {
 }
 
 async function unpack(id) {
-  const bytes = Uint8Array.from(atob($(id).textContent.trim()), (c) => c.charCodeAt(0));
-  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"));
+  const binary = atob($(id).textContent), bytes = new Uint8Array(binary.length);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i);
+  const stream = new Response(bytes).body.pipeThrough(new DecompressionStream("gzip"));
   return JSON.parse(await new Response(stream).text());
 }
 
 // Decode a delta-encoded track. Each row holds pairs: samples since the last change, and the difference.
+// The extra last value stays unknown. It stands for all times without a sample.
 function decodeTrack(track, samples) {
   const rows = track.rows.map((row) => {
-    const out = new Float64Array(samples).fill(NaN);
+    const out = new Float64Array(samples + 1).fill(NaN);
     let at = 0, value = 0;
     for (let i = 0; i < row.length; i += 2) {
       at += row[i];
@@ -66,6 +70,11 @@ class Run {
     this.state = this.track("state");
     this.chain = this.track("chain");
     this.cut = this.track("cut");
+    this.versions = this.track("running_version");
+    for (const row of this.state.of) row[this.samples] = UNOBSERVED;
+    // A sample lasts until the next one. The last one, and one before a gap, last for the usual interval.
+    const steps = this.times.slice(1).map((t, at) => t - this.times[at]), usual = steps.toSorted((a, b) => a - b)[steps.length >> 1] ?? 0;
+    this.ends = this.times.map((t, at) => (steps[at] <= Math.max(MIN_GAP_S, 4 * usual) ? this.times[at + 1] : t + usual));
     if (this.graph) this.tracks.splice(1, 0, this.peers());
   }
 
@@ -73,6 +82,12 @@ class Run {
 
   formatNodes(nodes) {
     return nodes.length > 3 ? `${this.names[nodes[0]]} and ${nodes.length - 1} more` : nodes.map((i) => this.names[i]).join(", ");
+  }
+
+  // Return a node's name, with its version in a mixed network.
+  label(node, at) {
+    const version = this.versions?.texts[this.versions.of[node][at]];
+    return version ? `${this.names[node]} (${version})` : this.names[node];
   }
 
   // Build a track with each node's peer count.
@@ -111,6 +126,12 @@ class Run {
     return low;
   }
 
+  // Return the sample that shows a time, or `samples` if the nodes were not observed then.
+  observedAt(seconds) {
+    const at = this.sampleAt(seconds);
+    return seconds >= this.times[at] && seconds <= this.ends[at] ? at : this.samples;
+  }
+
   formatValue(track, node, at) {
     const value = track.of[node][at];
     if (!Number.isFinite(value)) return "–";
@@ -129,20 +150,32 @@ const bytesOf = (colour) => {
   return pen.getImageData(0, 0, 1, 1).data;
 };
 
+// The colour of all that was not observed. Painters show the hatching through it.
+const HATCHED = "transparent";
+
 class Colours {
   constructor(run) {
     const style = getComputedStyle(document.documentElement);
     this.of = (name) => style.getPropertyValue(`--${name}`).trim();
-    this.states = run.states.map((_, i) => this.of(["nochain", "starting", "paused", "down", "silent", "unseen", "violated"][i]));
+    this.states = run.states.map((_, i) => (i === UNOBSERVED ? HATCHED : this.of(["nochain", "starting", "paused", "down", "silent", "", "violated"][i])));
     this.chains = Array.from({ length: CHAINS }, (_, i) => this.of(`chain${i}`));
     this.run = run;
+  }
+
+  // Return a fill style for a colour: the colour itself, or the hatching.
+  fill(pen, colour) {
+    if (colour !== HATCHED) return colour;
+    const tile = document.createElement("canvas"), tilePen = Object.assign(tile, { width: 6, height: 6 }).getContext("2d");
+    tilePen.fillStyle = this.of("hatch");
+    for (let i = 0; i < 6; i++) tilePen.fillRect(i, 5 - i, 1, 1);
+    return pen.createPattern(tile, "repeat");
   }
 
   text(track, index) { return this.chains[{ true: 0, false: 1 }[track.texts[index]] ?? index % CHAINS]; }
 
   node(i, at) {
     const state = this.run.state.of[i][at];
-    if (Number.isNaN(state)) return this.of("unseen");
+    if (Number.isNaN(state)) return HATCHED;
     const chain = this.run.chain ? this.run.chain.of[i][at] : NaN;
     return state === 0 && !Number.isNaN(chain) ? this.chains[chain % CHAINS] : this.states[state];
   }

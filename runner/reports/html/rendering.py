@@ -19,7 +19,15 @@ from markupsafe import Markup
 from runner.reports.formatting import clean
 
 HERE = Path(__file__).parent
-SCRIPTS = ("recording.js", "lanes.js", "graph.js", "fact_chart.js", "log_panel.js", "page.js")
+SCRIPTS = (
+    "recording.js",
+    "lanes.js",
+    "graph.js",
+    "fact_chart.js",
+    "log_search.js",
+    "log_panel.js",
+    "page.js",
+)
 
 
 def render_page(template: str, **values: Any) -> str:

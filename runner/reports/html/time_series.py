@@ -5,8 +5,9 @@ The journal is replayed through the judge's ``History``, so the report and the v
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache
 from typing import Any
@@ -19,11 +20,12 @@ from runner.evidence.observed.builtin_facts import FINALITY_LAG, RESOURCE_FACTS,
 from runner.evidence.observed.snapshot import NodeView, Snapshot
 from runner.judge.judge import view_of
 from runner.judge.signals.expressions import required_facts
+from runner.judge.verdict.node_versions import versions_at
 from runner.observers.peer_lists import is_peer_fact
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS, value_of
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
-from runner.scenario.model import Scenario
+from runner.scenario.model import Network, Scenario
 from runner.scenario.observers.layers import declarations
 from runner.state.history import History
 from runner.state.index import JournalIndex
@@ -263,13 +265,14 @@ def record(
     history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
     _replay(journal, index, history, recording)
+    tracks = [*recording.tracks(), *_version_track(scenario.network, index, recording.times)]
     kind = "overlay" if "overlay" in recording.edges else "sockets"
     return {
         "names": names,
         "times": recording.times,
         "states": STATES,
         "blocks": sorted(history.memory.ledgers),
-        "tracks": [track.encoded(names) for track in recording.tracks()],
+        "tracks": [track.encoded(names) for track in tracks],
         "graph": kind if kind in recording.edges else "",
         "edges": recording.edges.get(kind, []),
         **_membership(history.roster),
@@ -290,6 +293,23 @@ def _replay(journal: Iterable[Event], index: JournalIndex, history: History, rec
             recording.add_snapshot(len(recording.times) - 1, snapshot, history)
         if event["event"] == "sample" and "resources" in event:
             recording.add_resources(len(recording.times) - 1, event["resources"], history)
+
+
+def _version_track(network: Network, index: JournalIndex, times: Sequence[float]) -> Iterator[Track]:
+    """Yield each node's version over time, as the verdict names it, if the nodes ran several."""
+    changed: dict[int, set[str]] = defaultdict(set, {0: {node.name for node in index.nodes}})
+    events = [(one["t"], one["node"]) for one in (*index.lifecycle_events, *index.replacements)]
+    events += ((t, node) for node, reports in index.reports.items() for t, _ in reports)
+    for t, node in events:
+        changed[bisect_left(times, round(t - index.start, 2))].add(node)
+    track, seen = Track("running_version", "Running version", "text"), set[str]()
+    for bucket in sorted(changed.keys() & range(len(times))):
+        rounded_up = index.start + times[bucket] + 0.005
+        versions = versions_at(index, network, dict.fromkeys(changed[bucket], rounded_up))
+        track.record_all(bucket, versions)
+        seen.update(versions.values())
+    if len(seen) > 1:
+        yield track
 
 
 def _membership(roster: Roster) -> dict[str, Any]:
