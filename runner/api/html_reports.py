@@ -25,7 +25,7 @@ def write_run(run: Path, file: Path) -> None:
     scenario, journal = loading.stored_scenario(run), Reader(run / "journal.jsonl")
     try:
         verdict = read_verdict(run) or judge(scenario, journal).to_json()
-        write(file, render_run_report(scenario, journal, verdict, str(run)))
+        write(file, render_run_report(scenario, journal, verdict, str(run), file.parent))
     except JournalError as error:
         raise InputError(str(error)) from None
 
@@ -35,7 +35,8 @@ def write_gate(folder: Path, gate: Mapping[str, Any], file: Path | None = None) 
     from runner.reports.html.campaign import render_gate_report
 
     _write_trials(folder)
-    write(file or folder / FILE, render_gate_report(gate, folder, _version_charts(folder, gate)))
+    file = file or folder / FILE
+    write(file, render_gate_report(gate, folder, _version_charts(folder, gate), file.parent))
 
 
 def _version_charts(folder: Path, gate: Mapping[str, Any]) -> dict[str, Any]:

@@ -351,7 +351,8 @@ def _hashed_files(identities: Collection[Identity]) -> list[str]:
         for name, file in (identity.files or {}).items()
         if not file.is_output and file.digest not in programs
     })  # fmt: skip
-    texts = [f"{name} {digest[:7]}" for *_, name, digest in files[:MAX_FILES]]
+    # A name is relative to its scenario, which for the standard gate is in Seatrial's installation.
+    texts = [f"{name.rpartition('../')[2]} {digest[:7]}" for *_, name, digest in files[:MAX_FILES]]
     if rest := files[MAX_FILES:]:
         texts.append(f"{len(rest)} more {_short_hash(rest)}")
     if settings := [sorted(identity.settings.items()) for identity in identities if identity.settings]:

@@ -4,18 +4,23 @@ from __future__ import annotations
 
 import base64
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
 
+from runner.records.run_directory import runs_in
+from runner.records.verdict_file import read_verdict
 from runner.reports import gate as gates
 from runner.reports import plot, quantity_table, trials_table
-from runner.reports.digest import comparisons
+from runner.reports.digest import candidate, comparisons
 from runner.reports.digest.gate import gate_digest
+from runner.reports.digest.model import Digest
 from runner.reports.formatting import count, format_duration
 from runner.reports.html import FILE
 from runner.reports.html.dot_plot import dot_plots
+from runner.reports.html.provenance import gate_fields
 from runner.reports.html.rendering import render_page
 from runner.reports.parameter_values import varied_factors
 from runner.reports.plot_cdf import plot_cdf
@@ -27,11 +32,15 @@ Times = dict[tuple[float, str], list[str]]
 
 
 def render_gate_report(
-    gate: Mapping[str, Any], folder: Path | None = None, charts: Mapping[str, Any] | None = None
+    gate: Mapping[str, Any],
+    folder: Path | None = None,
+    charts: Mapping[str, Any] | None = None,
+    page_folder: Path | None = None,
 ) -> str:
     """Render a gate's report from the content of ``gate.json``, and the trials in its ``folder``.
 
     ``charts`` has the ``version_charts`` of the trials that compare, by the name of their run folder.
+    Links are relative to ``page_folder``, which is ``folder`` by default.
     """
     times_by_name: dict[str, Times] = {}
     for trial in gate["trials"]:
@@ -48,7 +57,9 @@ def render_gate_report(
         name=gate["gate"],
         answer=gate["answer"],
         tone=_TONES[gate["answer"]],
-        digest=gate_digest(gate, folder),
+        base=os.path.relpath(folder, page_folder) if folder and page_folder else ".",
+        digest=_with_links(gate_digest(gate, folder), gate),
+        tested=gate_fields(gate, folder),
         blind_spots=gates.blind_spots(gate),
         rules=gates.rules(gate),
         heading=heading,
@@ -61,15 +72,46 @@ def render_gate_report(
         version_plots=_version_plots(gate, charts or {}),
         plots=[],
         tables={},
-        trials=[
-            _trial_row(
-                {**trial, "verdict": comparisons.outcome_of(trial, gate)},
-                _trial_label(trial["series"], str(trial["number"]), trial),
-                f"trials/{trial['run']}",
-            )
-            for trial in (*gate["trials"], *gate.get("interrupted", ()))
-        ],
+        trials=[*_gate_trial_rows(gate, folder)],
     )
+
+
+def _gate_trial_rows(gate: Mapping[str, Any], folder: Path | None) -> Iterator[dict[str, Any]]:
+    """Yield the trials of ``gate.json``, then the other runs, such as the repeats on the previous version."""
+    listed = (*gate["trials"], *gate.get("interrupted", ()))
+    for trial in listed:
+        yield _trial_row(
+            {**trial, "verdict": comparisons.outcome_of(trial, gate)},
+            _trial_label(trial["series"], str(trial["number"]), trial),
+            trial["run"] and f"trials/{trial['run']}",
+        )
+    names = {trial["run"] for trial in listed}
+    for run in runs_in(folder / "trials") if folder else ():
+        if run.name not in names:
+            verdict = {"verdict": "inconclusive", "reasons": [], "seed": "", **(read_verdict(run) or {})}
+            row = {**verdict, "took_s": verdict.get("duration_s")}
+            yield _trial_row(row, f"{run.name} · not counted", f"trials/{run.name}")
+
+
+def _with_links(digest: Digest, gate: Mapping[str, Any]) -> Digest:
+    """Link each statement on the previous version to the trial that shows it."""
+    runs: dict[str, str] = {}
+    if "candidate" in gate:
+        for key, items in (
+            ("regressions", candidate.regression_items),
+            ("deadlines", candidate.deadline_items),
+        ):
+            runs |= {
+                item.text: row["run"] for row in gate.get(key, ()) for item in items({**gate, key: [row]})
+            }
+    for row in gate.get("comparisons", ()):
+        findings = comparisons.finding_items({**gate, "comparisons": [row]})
+        runs |= {item.text: run for item in findings for run in row["trials"][:1]}
+    linked = [
+        replace(item, report=f"trials/{runs[item.text]}/{FILE}") if runs.get(item.text) else item
+        for item in digest.items
+    ]
+    return replace(digest, items=linked)
 
 
 def _version_plots(gate: Mapping[str, Any], charts: Mapping[str, Any]) -> list[dict[str, Any]]:
@@ -108,13 +150,14 @@ def render_runs_report(
     }
     rows, ticks = dot_plots(times_by_name)
     trial_rows = [_run_row(trial, folder) for trial in summary["trials"]]
+    trials = count(len(summary["trials"]), "trial")
     return render_page(
         "many.html",
         name=" ".join(dict.fromkeys(str(group["scenario"]) for group in groups)) or folder.name,
         answer=answer,
         tone=answer,
         search=search,
-        reasons=[count(len(summary["trials"]), "trial")],
+        reasons=[_search_outcome(search, trials) if search else trials],
         rules=[],
         heading=trials_table.HEADING,
         groups=trials_table.rows(summary),
@@ -128,6 +171,11 @@ def render_runs_report(
         table_heading=quantity_table.HEADING,
         trials=trial_rows,
     )
+
+
+def _search_outcome(search: Mapping[str, Any], trials: str) -> str:
+    found = count(len(search["findings"]), "finding") if search["findings"] else "no finding"
+    return f"{found} in {trials}, seed {search['seed']}"
 
 
 def _run_row(trial: Mapping[str, Any], folder: Path) -> dict[str, Any]:
@@ -172,10 +220,10 @@ def _trial_label(name: str, detail: str, trial: Mapping[str, Any]) -> str:
 
 
 def _trial_row(trial: Mapping[str, Any], name: str, folder: str) -> dict[str, Any]:
-    """Return the template values for one trial's row, with the link to its report in ``folder``."""
+    """Return the template values for one trial's row, with the link to its report in ``folder``, if any."""
     return {
         "name": name,
-        "page": quote(f"{folder}/{FILE}"),
+        "page": folder and quote(f"{folder}/{FILE}"),
         "verdict": trial["verdict"],
         "reasons": trial["reasons"],
         "took": format_duration(trial["took_s"]),

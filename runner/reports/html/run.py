@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict, replace
 from functools import partial
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import Any
 
 from runner.advised_commands import command
@@ -16,10 +17,12 @@ from runner.reports import blind_spots
 from runner.reports.digest.log_quote import log_quotes
 from runner.reports.digest.run import run_digest
 from runner.reports.formatting import count, format_duration, format_names, format_recovered, format_timestamp
+from runner.reports.html import FILE
 from runner.reports.html.conditions import FaultSettings, failed_conditions, parameters
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
 from runner.reports.html.log_reading import NodeLogs
 from runner.reports.html.merged_logs import Focus, merge_logs
+from runner.reports.html.provenance import RunStart, run_programs
 from runner.reports.html.rendering import pack_data, render_page
 from runner.reports.html.request_histories import LABELS, MAX_HISTORIES, Anomalies
 from runner.reports.html.time_series import record
@@ -36,7 +39,6 @@ from runner.reports.html.workload_charts import COLUMNS, HEIGHT, workload_lanes,
 from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.propagation_summary import propagation_note, propagation_rows
 from runner.reports.run_details import coverage_text, evidence_cells, recovery_by_group
-from runner.reports.run_state import RunState
 from runner.scenario.model import Scenario
 from runner.state.index import JournalIndex
 from runner.state.occurrences import Event
@@ -49,9 +51,16 @@ TONES = {True: "held", False: "violated", None: "unknown"}
 
 @gc_disabled()
 def render_run_report(
-    scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], folder: str
+    scenario: Scenario,
+    journal: Iterable[Event],
+    verdict: Mapping[str, Any],
+    folder: str,
+    page_folder: Path | None = None,
 ) -> str:
-    """Render the report of the run in ``folder``, with its logs. ``journal`` is iterated more than once."""
+    """Render the report of the run in ``folder``, with its logs. ``journal`` is iterated more than once.
+
+    Links are relative to ``page_folder``, which is ``folder`` by default.
+    """
     index, _ = index_of(journal)
     # Bring a verdict that an earlier version wrote into the current format.
     key_prefixes = {name: load.prefix for name, load in index.loads.items()}
@@ -77,8 +86,8 @@ def render_run_report(
         verdict=verdict,
         digest=run_digest(verdict, log_quotes(verdict, Path(folder))),
         blind_spots=blind_spots.sections(verdict),
-        about=_metadata(scenario, journal, verdict, index.last_t),
-        parameters=parameters(scenario),
+        **_header(scenario, journal, verdict, index, Path(folder)),
+        campaign=_campaign_link(Path(folder), page_folder),
         violations=violations,
         logs=merged_logs,
         # An example of each of the most relevant kinds of log line; ``kind[0]`` is its index.
@@ -101,9 +110,10 @@ def render_run_report(
 
 
 def _time_axis(sample_times: Sequence[float], verdict: Mapping[str, Any]) -> Scale:
-    """Return the time axis: from at most ``BEFORE_S`` before the steady state to the last sample or heal."""
+    """Return the time axis: from at most ``BEFORE_S`` before the steady state to the last sample or event."""
     first_sample_s, last_sample_s = (sample_times[0], sample_times[-1]) if sample_times else (0.0, 1.0)
-    end_s = max([last_sample_s, *_fault_end_times(verdict)])
+    failures = (row.get("failed_s") or 0.0 for row in verdict.get("expectations", ()))
+    end_s = max([last_sample_s, *_fault_end_times(verdict), *failures])
     return Scale(max(first_sample_s, -BEFORE_S), max(end_s, 1.0))
 
 
@@ -170,31 +180,40 @@ def _fault_end_times(verdict: Mapping[str, Any]) -> list[float]:
     ]
 
 
-def _metadata(
-    scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], duration_s: float
-) -> list[tuple[str, str]]:
-    """Return the (label, value) pairs that describe a run in the report's header, without empty ones."""
-    header = next(iter(journal), {"event": "run"})  # the journal's first event
-    state = RunState()
-    state.feed(header)  # only to describe the network's size (``census``)
-    # The ``programs`` event precedes ``steady``, if there is one. So stop at either, rather than read on.
-    programs_event: Event = next((event for event in journal if event["event"] in ("programs", "steady")), {})
-    program_entries = programs_event.get("programs", ())
-    programs = sorted(
-        {PurePosixPath(entry["program"]).name for entry in program_entries if entry.get("program")}
-    )
+def _header(
+    scenario: Scenario,
+    journal: Iterable[Event],
+    verdict: Mapping[str, Any],
+    index: JournalIndex,
+    folder: Path,
+) -> dict[str, Any]:
+    """Return the (label, value) pairs of the header: those that it shows, and the folded ones (``about``)."""
+    start, values = RunStart.read(journal, folder), parameters(scenario)
+    programs = run_programs(start, scenario.network, index)
     fields = {
         "run": verdict.get("run"),
-        # The first 19 characters of an ISO timestamp are the date and the time in whole seconds.
-        "started": str(header["wall"])[:19].replace("T", " ") + " UTC" if header.get("wall") else "",
-        "duration": format_duration(duration_s) if duration_s > 0 else "",
-        "network": f"{state.census()}, {scenario.network.driver}",
+        "started": start.date,
+        "duration": format_duration(index.last_t) if index.last_t > 0 else "",
+        "network": f"{start.census}, {scenario.network.driver}",
         "seed": verdict.get("seed"),
         "seatrial": verdict.get("seatrial"),
-        "programs": ", ".join(programs),
         "samples": f"every {format_duration(verdict['sampled_s'])}" if verdict.get("sampled_s") else "",
     }
-    return [(label, str(value)) for label, value in fields.items() if value not in (None, "")]
+    # A gate's parameters may name the candidate's program, also in a trial of the previous version.
+    is_declared = any(group.versions for group in scenario.network.groups)
+    has_upgrade = any(fault["kind"] == "upgrade" for fault in verdict.get("faults", ()))
+    if is_declared and not has_upgrade and (folder.absolute().parent.parent / "definition.json").exists():
+        fields["parameters of the gate"], values = ", ".join(values), []
+    about = [(label, str(value)) for label, value in fields.items() if value not in (None, "")]
+    return {"programs": programs, "parameters": values, "about": about}
+
+
+def _campaign_link(folder: Path, page_folder: Path | None) -> dict[str, str] | None:
+    """Return the name and the report of the gate, sweep or search that a run is a trial of, if any."""
+    trials = Path(os.path.abspath(folder)).parent
+    if trials.name != "trials" or not (trials.parent / "attempts").is_dir():
+        return None
+    return {"name": trials.parent.name, "page": os.path.relpath(trials.parent / FILE, page_folder or folder)}
 
 
 def _expectation_row(expectation: Mapping[str, Any]) -> dict[str, Any]:
