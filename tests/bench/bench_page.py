@@ -17,7 +17,10 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
+from typing import Any
 
 from bench_journal import EVERY_S, ROOT, SAMPLES, cost, write_run
 
@@ -39,26 +42,30 @@ def add_logs_and_violation(run: Path, nodes: int) -> None:
     write_log_times(run / "logs", times)
 
 
-def shown_s(page: Path) -> float:
-    """Seconds from asking a browser for the page until all is drawn."""
+@contextmanager
+def chromium() -> Iterator[Any]:
+    """Yield a headless browser."""
     from selenium import webdriver
-    from selenium.webdriver.support.wait import WebDriverWait
 
     options = webdriver.ChromeOptions()
     options.binary_location = str(shutil.which("chromium"))
-    for option in ("--headless=new", "--no-sandbox", "--disable-dev-shm-usage"):
+    for option in ("--headless=new", "--no-sandbox", "--disable-dev-shm-usage", "--window-size=1400,900"):
         options.add_argument(option)
-    browser = webdriver.Chrome(options, webdriver.ChromeService(shutil.which("chromedriver")))
-    try:
-        browser.get("about:blank")
-        start = time.perf_counter()
-        browser.get(page.as_uri())
-        WebDriverWait(browser, 60, poll_frequency=0.02).until(
-            lambda b: b.find_elements("css selector", "body[data-ready]")
-        )
-        return time.perf_counter() - start
-    finally:
-        browser.quit()
+    with webdriver.Chrome(options, webdriver.ChromeService(shutil.which("chromedriver"))) as browser:
+        yield browser
+
+
+def shown_s(browser: Any, page: Path) -> float:
+    """Seconds from asking a browser for the page until all is drawn."""
+    from selenium.webdriver.support.wait import WebDriverWait
+
+    browser.get("about:blank")
+    start = time.perf_counter()
+    browser.get(page.as_uri())
+    WebDriverWait(browser, 60, poll_frequency=0.02).until(
+        lambda b: b.find_elements("css selector", "body[data-ready]")
+    )
+    return time.perf_counter() - start
 
 
 def main() -> None:
@@ -82,7 +89,8 @@ def main() -> None:
         print(f"  made in   {cpu_s:5.1f} s of CPU time, {peak:.0f} MB; judged in {judged:.1f} s")
         print(f"  ratio     {cpu_s / judged:5.1f}")
         if shutil.which("chromedriver"):
-            print(f"  shown in  {shown_s(page):5.1f} s")
+            with chromium() as browser:
+                print(f"  shown in  {shown_s(browser, page):5.1f} s")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -42,6 +43,7 @@ SMALL = {
     "partition": "4",
     "pods": "40",
     "program_query": "2 --polls 3",
+    "log_panel": "--rounds 1",
     "log_search": "--mb 1",
     "log_trigger": "--nodes 2 --rounds 2",
     "power_loss": "--nodes 2 --rounds 2",
@@ -67,6 +69,7 @@ MARKS = {
     "jobs": [pytest.mark.root, needs("etcd")],
     "standard_gate": [pytest.mark.root],
     "linearizable": needs("porcupine"),
+    "log_panel": pytest.mark.skipif(not shutil.which("chromedriver"), reason="there is no browser"),
     "observation": [pytest.mark.root, needs("etcd")],
     "overload": [pytest.mark.root, needs("etcd")],
     "pods": [pytest.mark.root, pytest.mark.cluster, needs("kwok")],
