@@ -1,7 +1,6 @@
 """The HTML report's interactive parts in a real browser: the selected time, colours and network graph."""
 
 import json
-import shutil
 import tarfile
 
 import pytest
@@ -12,6 +11,7 @@ from runner.records.log_times import Growth, write_log_times
 from runner.reports.html.campaign import render_runs_report
 from runner.reports.html.run import render_run_report
 from runner.scenario import load
+from tests.browser.conftest import texts
 from tests.released.test_released import HERE, RUNS
 from tests.runner.campaigns.test_measurements import verdict as measured
 
@@ -19,29 +19,10 @@ pytestmark = pytest.mark.full
 
 HOSTILE = "</script><img src=x onerror=\"document.title='taken'\">"
 
-if not (shutil.which("chromium") and shutil.which("chromedriver")):
-    pytest.skip("there is no browser (Debian: chromium, chromium-driver)", allow_module_level=True)
-
-
-@pytest.fixture(scope="module")
-def browser(tmp_path_factory):
-    from selenium import webdriver
-
-    options = webdriver.ChromeOptions()
-    options.binary_location = shutil.which("chromium")
-    folder = tmp_path_factory.mktemp("browser")
-    for option in ("--headless=new", "--no-sandbox", "--disable-dev-shm-usage", f"--user-data-dir={folder}"):
-        options.add_argument(option)
-    options.set_capability("goog:loggingPrefs", {"browser": "ALL"})
-    driver = webdriver.Chrome(options, webdriver.ChromeService(shutil.which("chromedriver")))
-    yield driver
-    driver.quit()
-
 
 @pytest.fixture
-def opened(browser, tmp_path):
+def opened(visit, tmp_path):
     """The page of a stored run, open and drawn."""
-    from selenium.webdriver.support.wait import WebDriverWait
 
     def opened(name, change=lambda events: None):
         with tarfile.open(HERE / RUNS[0][0] / "runs.tar.xz") as archive:
@@ -55,12 +36,9 @@ def opened(browser, tmp_path):
             load(scenario, file=name).scenario, events, json.loads(verdict), str(tmp_path)
         )
         (tmp_path / "report.html").write_text(page)
-        browser.get((tmp_path / "report.html").as_uri())
-        WebDriverWait(browser, 60).until(lambda b: b.find_elements("css selector", "body[data-ready]"))
-        return browser
+        return visit((tmp_path / "report.html").as_uri())
 
-    yield opened
-    assert [e["message"] for e in browser.get_log("browser") if e["level"] == "SEVERE"] == []
+    return opened
 
 
 def element_text(page, element_id):
@@ -134,10 +112,6 @@ def test_html_in_node_facts_is_displayed_as_text_and_never_executed(opened):
     assert not page.find_elements("css selector", "img")
 
 
-def texts(page, selector):
-    return [found.get_attribute("textContent") for found in page.find_elements("css selector", selector)]
-
-
 def test_log_view_highlights_errors_escapes_html_filters_by_text_and_follows_the_time_slider(
     opened, tmp_path
 ):
@@ -162,9 +136,8 @@ def test_log_view_highlights_errors_escapes_html_filters_by_text_and_follows_the
     assert texts(page, "#logs .text") == ["tick 1", "tick 2"]
 
 
-def test_dragging_zooms_and_a_link_restores_the_view(opened):
+def test_dragging_zooms_and_a_link_restores_the_view(opened, visit):
     from selenium.webdriver import ActionChains
-    from selenium.webdriver.support.wait import WebDriverWait
 
     page = opened("devnet-halves-forgets-peers")
     for choice in page.find_elements("css selector", "#charts label"):
@@ -175,10 +148,7 @@ def test_dragging_zooms_and_a_link_restores_the_view(opened):
     ActionChains(page).drag_and_drop_by_offset(chart, 80, 0).perform()
     zoomed = texts(page, ".failure .ticks span, #moment")
     assert float(whole[0]) < float(zoomed[1]) < float(zoomed[-1]) < float(whole[-1])
-    link = page.find_element("id", "link").get_attribute("href")
-    page.get("about:blank")
-    page.get(link)
-    WebDriverWait(page, 60).until(lambda b: b.find_elements("css selector", "body[data-ready]"))
+    visit(page.find_element("id", "link").get_attribute("href"))
     assert texts(page, ".failure .ticks span, #moment") == zoomed
     page.find_element("id", "reset").click()
     assert texts(page, ".failure .ticks span") == whole
