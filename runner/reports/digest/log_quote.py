@@ -10,8 +10,8 @@ from typing import NamedTuple
 from runner.records.checks import SELF_CONTAINED
 from runner.records.journal import JournalError, Reader
 from runner.reports.digest.model import Record
-from runner.reports.digest.violation import causes_of, distinct_violations, failing_nodes
-from runner.reports.html.log_ranking import Contrast, Focus, Kind, kinds_of, leads_among, says_the_same
+from runner.reports.digest.violation import causes_of, deciding_time, distinct_violations, failing_nodes
+from runner.reports.html.log_ranking import Contrast, Focus, Kind, kinds_of, leads_among
 from runner.reports.html.log_reading import NodeLogs
 from runner.reports.html.log_text import DEFECT, compact
 from runner.reports.html.merged_logs import read_lines
@@ -46,22 +46,16 @@ def log_quotes(verdict: Record, folder: Path | None, previous: Path | None = Non
         return []
     if not (run := _read(folder)):
         return []
-    zero = run.zero
-    at_s = row.get("failed_s")
-    focus = Focus.at(run.end - zero if at_s is None else at_s, verdict, failing_nodes(row) if row else ())
-    contrast = Contrast(focus, run.logs.context, zero, run.names, _templates(previous, focus))
-    leads = leads_among(kinds_of(read_lines(run.logs, run.names, zero, focus), contrast))
-    quoted = " ".join(one.text for cause in main for one in cause.seen) or " ".join(
-        verdict.get("reasons", ())[:1]
-    )
-    quotes = [
-        (lead.example.t, _quote(lead, is_partial=run.logs.partial))
-        for lead in leads
-        if not says_the_same(lead.wording, quoted, 0.9)
-    ]
+    at_s = deciding_time(row) if row else None
+    focus = Focus.at(run.end - run.zero if at_s is None else at_s, verdict, failing_nodes(row) if row else ())
+    contrast = Contrast(focus, run.logs.context, run.zero, run.names, _templates(previous, focus))
+    kinds = kinds_of(read_lines(run.logs, run.names, run.zero, focus), contrast)
+    quoted = [one.text for cause in main for one in cause.seen] or verdict.get("reasons", ())[:1]
+    leads = leads_among(kinds, " ".join(quoted))
+    quotes = [(lead.example.t, _quote(lead, is_partial=run.logs.partial)) for lead in leads]
     while len(quotes) > 1 and sum(len(text) for _, text in quotes) > MAX_TOTAL_CHARS:
         quotes.pop()
-    return [text for _, text in sorted(quotes)]
+    return [text for _, text in sorted(quotes, key=lambda quote: quote[0])]
 
 
 def passing_repeat(gate: Record, trial: Record, folder: Path | None) -> Path | None:

@@ -33,6 +33,8 @@ NEAR_S = 1.0
 MIN_REPEATS = 10
 FEW_KINDS = 3
 _LEVEL_POINTS = (0.0, 2.0, 3.0, 4.0)
+_NO_RESPONSE = re.compile(r"(?i)time ?out|timed out|deadline|connect|broken pipe|\bEOF\b")
+"""A client's reason that is not the node's."""
 _WORD = re.compile(r"[^\W\d_]{3,}")
 
 
@@ -223,7 +225,7 @@ class Kind:
         if not context.key_prefixes or self.names_defect:
             return False
         if first.requests:
-            return bool(re.search("time|deadline", self.wording))
+            return bool(_NO_RESPONSE.search(self.wording))
         has_key = any(prefix in first.text for prefix in context.key_prefixes)
         if not (has_key or log_text.REQUEST.search(self.wording)):
             return False
@@ -317,8 +319,8 @@ def kinds_of(lines: Sequence[Line], contrast: Contrast) -> list[Kind]:
     return kinds
 
 
-def leads_among(kinds: Iterable[Kind]) -> list[Kind]:
-    """Return up to three of the best kinds that say different things, the best first."""
+def leads_among(kinds: Iterable[Kind], quoted: str = "") -> list[Kind]:
+    """Return up to three of the best kinds that differ from each other and from ``quoted``, best first."""
     ranked = sorted((kind for kind in kinds if kind.score >= MIN_SCORE), key=Kind.rank)
     problems = [kind for kind in ranked if kind.level or kind.sounds_wrong]
     leads: list[Kind] = []
@@ -328,13 +330,16 @@ def leads_among(kinds: Iterable[Kind]) -> list[Kind]:
         if kind.score < problems[0].score - (MAX_GAP if kind.level else MAX_INFO_GAP):
             continue
         pairs = (sorted((kind.wording, lead.wording), key=len) for lead in leads)
-        if not any(says_the_same(shorter, longer) for shorter, longer in pairs):
+        is_repeat = any(_says_the_same(shorter, longer, 0.75) for shorter, longer in pairs)
+        if not (is_repeat or _says_the_same(kind.wording, quoted, 0.9)):
             leads.append(kind)
     # An ordinary line is a lead only if no problem outranks it.
-    return leads if ranked[:1] == problems[:1] else [*leads[: MAX_LEADS - 1], ranked[0]]
+    if ranked[:1] == problems[:1] or _says_the_same(ranked[0].wording, quoted, 0.9):
+        return leads
+    return [*leads[: MAX_LEADS - 1], ranked[0]]
 
 
-def says_the_same(one: str, other: str, share: float = 0.75) -> bool:
+def _says_the_same(one: str, other: str, share: float) -> bool:
     """Return whether ``other`` has at least a ``share`` of the words of ``one``."""
     words = set(_WORD.findall(one.lower()))
     return len(words & set(_WORD.findall(other.lower()))) >= share * len(words)

@@ -22,10 +22,10 @@ PROBLEM = re.compile(
 )
 DISCONNECTION = re.compile(
     r"connection (?:\w+ ){0,2}(?:refused|reset|closed|lost|ended|broken|timed out)"
-    r"|closed (?:network )?connection"
+    r"|\b(?:lost|no|closed) (?:\w+ ){0,4}(?:connection|leader|quorum)|exceeded \S* ?\S* ?timeout"
     r"|(?:unexpected )?\bEOF\w*|end of (?:stream|file)|broken pipe|no route to|unreachable|\btimed? ?outs?\b"
-    r"|deadline ?exceeded|context cancell?ed|\bdial\w*|(?:dis|re)connect\w*|\b(?:lost|no) (?:\w+ ){0,2}"
-    r"(?:connection|leader|quorum)|(?:to|not) connect\b|(?:connect|socket\w*|closed\w*|interrupted)exception"
+    r"|deadline ?exceeded|context cancell?ed|\bdial\w*|(?:dis|re)connect\w*|(?:to|not) connect\b"
+    r"|(?:connect|socket\w*|closed\w*|interrupted)exception"
     r"|\bE(?:CONN|PIPE|HOSTUN|TIMED)\w*|took too long|\bslow\b|\bpeer \S+ (?:is )?down",
     re.IGNORECASE,
 )
@@ -33,7 +33,8 @@ DISCONNECTION = re.compile(
 DEFECT = re.compile(
     r"\b(?:wrong|mismatch|invalid|corrupt|incompatib|inconsisten|incorrect|unsupported|unrecogni|illegal"
     r"|malformed|exceed|denied|unauthori[sz]ed|forbidden|authenticat|authori[sz]ation|certificate|checksum"
-    r"|conflict|diverg|violat|insufficient|overflow|unmarshal|missing|unexpected|differ|unknown \w|bad\b"
+    r"|conflict|diverg|violat|insufficient|overflow|unmarshal|missing|differ|unknown \w|bad\b"
+    r"|unexpected(?! (?:exception|error))"
     r"|too (?:large|big|many|few|low|high|old|new|long|short|small|far)|no space"
     r"|out of (?:memory|range|order)|(?:in|from) the future"
     r"|not (?:match|found|supported|allowed|permitted|valid|enabled)|no such|already in use|is full"
@@ -44,7 +45,8 @@ DEFECT = re.compile(
 REQUEST = re.compile(
     r"rpc|request|response|client|broadcast|subscri|http|\btxs?\b|transaction", re.IGNORECASE
 )
-_FIELD_NAME = re.compile(r"[\w.-]+=")
+_NAMES = re.compile(r"(?<![\w.-])(?:[\w.-]+=|(?:[a-z]+\.){2,})")
+"""The name of a field, and the package of a class."""
 _ALL_CLEAR = re.compile(
     r"(?i)\bno (?:\w+ ){0,2}(?:errors|inconsistencies|conflicts|corruption)\b|\b0 (?:failed|errors)\b"
 )
@@ -69,7 +71,7 @@ def level_of(line: str) -> int:
 
 def wording(line: str) -> str:
     """Return the words of a line's message and values, without its variable parts and its fields' names."""
-    return _FIELD_NAME.sub("", log_template(_ALL_CLEAR.sub("", line)))
+    return _NAMES.sub("", log_template(_ALL_CLEAR.sub("", line)))
 
 
 def names_defect(words: str) -> bool:

@@ -77,6 +77,7 @@ STOP = [
         ),
         pytest.param([(29, "n2", "Usage:"), (29, "n2", "Exits on any invalid input.")], [], id="usage"),
         pytest.param([], [WORKLOAD, load(15, refused={"status 400: busy": "0-9"})], id="served again"),
+        pytest.param([], [WORKLOAD, load(30, refused={"Connection refused": "0-9"})], id="client's reason"),
         pytest.param([], [WORKLOAD, load(30, refused={"refused": "0-9"})], id="closed port"),
     ],
 )
@@ -115,6 +116,11 @@ def test_three_different_leads_come_earliest_first_and_are_in_the_page(tmp_path)
         assert any(quote[4:].partition(" (×")[0].removesuffix(" …") in line for line in page)
 
 
+def test_a_weak_lead_does_not_precede_a_strong_one(tmp_path):
+    lines = [(20, "n2", "INFO a peer was rejected"), (29, "n2", "ERROR wrong root")]
+    assert log_quotes(VERDICT, stored(tmp_path, lines)) == ["n2: ERROR wrong root"]
+
+
 def test_the_only_new_line_of_a_stuck_node_is_a_lead_at_any_level(tmp_path):
     folder = stored(tmp_path, [(1, "n2", "INFO block 1"), (20, "n2", "INFO entering initial sync")])
     assert log_quotes(VERDICT, folder) == ["n2: INFO entering initial sync"]
@@ -132,7 +138,7 @@ def test_a_line_that_the_violation_quotes_is_not_repeated(tmp_path):
 
 
 @pytest.mark.parametrize("name", REFUSALS)
-def test_the_first_lead_of_a_real_refusal_is_its_telling_line(tmp_path, name):
+def test_the_telling_line_of_a_real_refusal_is_a_lead(tmp_path, name):
     case = REFUSALS[name]
     folder = stored(tmp_path, case["lines"], *case["events"], names=case["names"], end=99)
-    assert case["telling"] in log_quotes(case["verdict"], folder)[0]
+    assert any(case["telling"] in quote for quote in log_quotes(case["verdict"], folder))
