@@ -333,8 +333,8 @@ def leads_among(kinds: Iterable[Kind], quoted: str = "") -> list[Kind]:
         is_repeat = any(_says_the_same(shorter, longer, 0.75) for shorter, longer in pairs)
         if not (is_repeat or _says_the_same(kind.wording, quoted, 0.9)):
             leads.append(kind)
-    # An ordinary line is a lead only if no problem outranks it.
-    if ranked[:1] == problems[:1] or _says_the_same(ranked[0].wording, quoted, 0.9):
+    # An ordinary line is a lead only if it ranks first, and there is little else to show.
+    if ranked[:1] == problems[:1] or (leads and not ranked[0].is_rare):
         return leads
     return [*leads[: MAX_LEADS - 1], ranked[0]]
 
