@@ -147,7 +147,12 @@ def _with_values(
             ),
         )
     return observations(
-        {node: f"{text} (at {values[node]})" if node in values else text for node, text in failing.items()}
+        {
+            node: f"{text} (at {values[node]})"
+            if node in values and f"at {values[node]}" not in text
+            else text
+            for node, text in failing.items()
+        }
     )
 
 

@@ -111,7 +111,9 @@ def _not_held(verdict: Record, quotes: Sequence[str]) -> Iterator[list[Item]]:
         for number, (row, *_) in enumerate(groups[1:], 1):
             is_consequence = trims_recoveries and row.get("standard") and row["phase"] == "after"
             if is_consequence or number >= MAX_VIOLATIONS:
-                seen = [detail for detail in items[number].details if detail.label in ("saw", "hint")]
+                seen = [
+                    detail for detail in items[number].details if detail.label in ("saw", "later", "hint")
+                ]
                 items[number] = replace(items[number], details=seen)
         items = quoting(items, quotes[:1] if trims_recoveries else quotes)
         yield [*problems, *items, *rest] if is_urgent else [*items, *problems, *rest]

@@ -26,8 +26,8 @@ def causes_of(row: Record) -> list[Cause]:
         is_consequence = cause.condition not in _ROOT_CAUSES
         if row["phase"] != "after":
             return failure_rank([cause]), is_consequence
-        is_aside = cause.at_s != row.get("failed_s") and not damage_of(cause)
-        return is_aside, is_consequence, failure_rank([cause])
+        is_aside = cause.has_ended if cause.at_s is None else cause.at_s != row.get("failed_s")
+        return is_aside and not damage_of(cause), is_consequence, failure_rank([cause])
 
     causes = [Cause.from_json(cause) for cause in row.get("causes", ()) if cause.get("seen")]
     return sorted({(cause.expression, cause.seen): cause for cause in causes}.values(), key=rank)
@@ -79,6 +79,7 @@ def violation_item(rows: Sequence[Record], *, is_brief: bool = False) -> Item:
         "saw": list(_lines(observed(row))),
         "nodes": [_nodes(row, main)],
         "when": _when(row, main),
+        "later": [f"recovered after {late_s:.1f} s"] if (late_s := row.get("late_recovery_s")) else [],
         "also": unmet if is_brief else [_secondary(one, main, versions) for one in others],
         "again": [f"{row['phase']} {joined(one['of'] for one in repeats)}"] if repeats else [],
         "hint": row.get("hints", ()),
@@ -150,17 +151,13 @@ def _nodes(row: Record, cause: Cause) -> str:
 
 
 def _when(row: Record, cause: Cause) -> list[str]:
-    """Date a failure, place it among the faults, and say whether the network recovered later."""
+    """Date a failure, and place it among the faults. Most events have their time in their own text."""
     if row["phase"] == "after":
-        lines = [cause.course if cause.at_s is None else f"at {cause.at_s:.1f} s: {cause.course}"]
-        lines += [f"it began {cause.place}"] if cause.fault else []
-    else:  # the course, or else an event's own text, has the time
-        is_conflict = cause.kind == "fork" and cause.at_s is not None
-        time = cause.course or (f"first seen at {cause.at_s:.1f} s" if is_conflict else "")
-        lines = [", ".join(filter(None, (time, cause.place)))]
-    if (late_s := row.get("late_recovery_s")) is not None:
-        lines.append(f"it recovered later, after {late_s:.1f} s")
-    return [line for line in lines if line]
+        time = "" if cause.at_s is None else f"at {cause.at_s:.1f} s: "
+        return [time + cause.course, *[f"it began {cause.place}"] * bool(cause.fault)]
+    at_s = deciding_time(row) if cause.kind == "fork" else None
+    time = cause.course or ("" if at_s is None else f"first seen at {at_s:.1f} s")
+    return [", ".join(filter(None, (time, cause.place)))]
 
 
 def _secondary(cause: Cause, main: Cause, versions: Mapping[str, str]) -> str:

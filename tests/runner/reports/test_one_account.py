@@ -67,7 +67,7 @@ def test_the_condition_that_missed_the_deadline_comes_before_one_that_failed_lat
 
 def test_a_late_recovery_is_reported():
     row, details, *_ = account(stuck_until(29))
-    assert f"after {row.late_recovery_s:.1f} s" in details["when"]
+    assert f"after {row.late_recovery_s:.1f} s" in details["later"]
 
 
 def test_a_failure_without_results_by_node_has_the_nodes_of_its_cause():
