@@ -231,6 +231,9 @@ def test_the_search_ignores_spacing_and_cuts_and_finds_a_line_of_a_log_file(tria
     page, _, run = trial(*ETCD)
     assert search(page, "lock file is left over; the member") == 1
     assert search(page, "n1: [warning] lock  file …  will not st…") == 1
+    assert (
+        search(page, "n1 n2 (new): exited unexpectedly at 2.1 s (exit code 2); its log ends: lock file") == 1
+    )
     assert search(page, "will not … lock file, or any other") == 0
     raw = next(line for line in (run / "logs" / "n2.log").read_text().splitlines() if "error" in line)
     assert 0 < search(page, f"n2 (old): exited unexpectedly at 3.0 s (exit code 1): {raw[:160]}…") < 50

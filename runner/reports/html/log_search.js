@@ -1,12 +1,12 @@
 // Finds log lines by typed text, or by a quote that was pasted from a verdict, a terminal or a log file.
 
 const QUOTE_COUNT = /\s*\(×\d+[^()]*\)$/;
-const EXIT = /^.*?\bat -?[\d.]+ s(?: \([^)]*\))?: /;
+const EXIT = /^.*?\bat -?[\d.]+ s\b[^:]*: /;
 const TIMESTAMPS = /^[^{]{0,40}?\d\d:\d\d:\d\d\S*|"(?:ts|time|timestamp)": ?"?[^,}]*/g;
 const JSON_SYNTAX = /"(?:level|msg|message)":|: ?null\b|\\(?:u[\da-f]{4}|.)/g;
 
 const foldText = (text) => text.toLowerCase().replace(/\s\s+|[^\S ]/g, " ");
-const maskNumbers = (text) => text.replace(/\b[a-z_]*\d[\w.]*/g, "0");
+const maskNumbers = (text) => text.replace(/\b[a-z_]*\d[\w.µ]*/g, "0");
 
 function containsInOrder(text, parts) {
   let from = 0;
