@@ -285,6 +285,8 @@ def test_a_failure_that_is_not_new_links_a_trial_that_names_only_the_previous_pr
     header = visit(target).find_element("css selector", "header").text
     assert "etcd-3.5.30" in header
     assert "3.6.18" not in header
+    (run,) = recordings.glob("cometbft-gate/trials/*-previous")
+    assert list(fields(visit(url(run)))) == ["version old"]
 
 
 def test_a_gate_names_both_programs_its_network_and_its_date(recordings, visit):

@@ -4,6 +4,8 @@ import copy
 import re
 from xml.etree import ElementTree as ET
 
+import pytest
+
 from runner.reports.run_chart import render_run_chart, window
 from tests.runner.reports.example_run import NAMES, all_at, sample
 
@@ -96,3 +98,21 @@ def test_window_bounds_are_computed_for_each_expectation_phase(held):
     assert window(rows["after-split"], faults, -2.0, 40.0) == (20.0, 35.0)
     assert window(rows["after-crash"], faults, -2.0, 40.0) == (32.0, 40.0)
     assert window(rows["always"], faults, -2.0, 40.0) == (0.0, 40.0)
+
+
+@pytest.mark.parametrize(
+    ("fault", "ended_s", "healed_s", "opens_s"),
+    [
+        ({"kind": "upgrade", "permanent": True}, 140.0, None, 3.0),
+        ({"kind": "upgrade", "healed": True}, 20.0, 22.0, 22.0),
+        ({"kind": "kill", "permanent": True}, 140.0, None, 1.0),
+        ({"kind": "kill"}, 20.0, 22.0, 22.0),
+        ({"kind": "partition"}, 20.0, 22.0, 20.0),
+        ({"kind": "overload"}, 1.0, 22.0, 22.0),
+    ],
+)
+def test_a_recovery_is_drawn_from_the_time_that_it_counts_from(fault, ended_s, healed_s, opens_s):
+    interval = {"started_s": 1.0, "effective_s": 3.0, "ended_s": ended_s, "healed_s": healed_s}
+    faults = [{**fault, "name": "step", "intervals": [interval]}]
+    row = {"phase": "after", "of": "step", "within_s": 30.0}
+    assert window(row, faults, 0.0, 140.0) == (opens_s, opens_s + 30.0)
