@@ -149,7 +149,11 @@ def _lacks(original: Verdict, verdict: Verdict, *, is_assumed: bool, has_removal
     )
     # A network that is kept for its failure is not stopped.
     is_unstopped = original.verdict != "held" and any(cause == "never_stopped" for _, cause, _ in unchecked)
-    is_switched_off = set(verdict.switched_off) - set(original.switched_off)
+    dropped, dropped_earlier = (
+        {(one.check, one.fact, one.reason.partition(" (")[0]) for one in own.switched_off}
+        for own in (verdict, original)
+    )  # earlier releases did not add the node's message in parentheses
+    is_switched_off = dropped - dropped_earlier
     return _UNRECORDED if unchecked - earlier or is_unstopped or is_switched_off else ""
 
 

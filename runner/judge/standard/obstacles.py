@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 
 from runner.evidence.decision.view import View
 from runner.evidence.finality.blocks.block_ledger import Ledger
@@ -23,7 +24,10 @@ def waiver_advice(switched_off: Iterable[NotChecked]) -> list[str]:
     """Describe each reason for which the steady state removed checks, with the waivers that accept it."""
     by_reason: dict[str, dict[NotChecked, None]] = {}
     for one in switched_off:
-        by_reason.setdefault(one.reason, {})[one] = None
+        # A node's message, in parentheses, may name another key in each trial.
+        same = (text for text in by_reason if text.partition(" (")[0] == one.reason.partition(" (")[0])
+        reason = next(same, one.reason)
+        by_reason.setdefault(reason, {})[replace(one, reason=reason)] = None
     return [
         f"{reason} before the faults, which switched off {' and '.join(map(check_name, checks))}; "
         f"{_repair(next(iter(checks)))}; "

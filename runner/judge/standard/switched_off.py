@@ -67,5 +67,5 @@ def _unmet(check: Predicate, fact: str, scenario: Scenario, index: JournalIndex)
             node: tally([(load.streams[node], load.started_at, index.zero or index.last_t)]) for node in owing
         }
         if read_only := [node for node, own in requests.items() if own.rejected and not own.acknowledged]:
-            return f"{names(read_only)} rejected every request"
+            return f"{names(read_only)} rejected every request{load.commonest_failure(read_only)}"
     return ""

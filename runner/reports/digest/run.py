@@ -115,7 +115,7 @@ def _not_held(verdict: Record, quotes: Sequence[str]) -> Iterator[list[Item]]:
                     detail for detail in items[number].details if detail.label in ("saw", "later", "hint")
                 ]
                 items[number] = replace(items[number], details=seen)
-        items = quoting(items, quotes[:1] if trims_recoveries else quotes)
+        items = quoting(items, quotes)
         yield [*problems, *items, *rest] if is_urgent else [*items, *problems, *rest]
 
 

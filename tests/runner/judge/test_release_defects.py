@@ -63,12 +63,19 @@ def test_a_preset_may_allow_a_missing_fact_or_a_chain_that_rests_without_writes(
 @pytest.mark.parametrize(("waived", "checks"), [("n1", {("serves", "")}), ("n2", set())])
 def test_a_node_that_never_served_switches_off_its_check(waived, checks):
     requests = Load(
-        NODES, 12.0, at=1.0, answer=lambda node, _: ("refused", "400") if node == "n2" else ("ok", 4)
+        NODES,
+        12.0,
+        at=1.0,
+        answer=lambda node, _: ("refused", "nonce too low") if node == "n2" else ("ok", 4),
     )
     workload = {"name": "payments", "rate": "50/s", "send": {"http": "/$key", "ports": {"api": 80}}}
     waiver = {"check": "serves", "nodes": waived, "reason": "a replica"}
     journal = requests.write(Journal(World(NODES), 12.0))
     assert switched_off(journal=journal, workload=workload, waive=waiver) == checks
+    reasons = [
+        one.reason for one in judged(journal, {"height": "height"}, None, workload=workload).switched_off
+    ]
+    assert any("nonce too low" in reason for reason in reasons)
 
 
 @pytest.mark.parametrize("seed", range(3))

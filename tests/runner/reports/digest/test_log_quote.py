@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from runner.reports.digest.log_quote import log_quotes, passing_repeat
+from runner.reports.digest.run import run_digest
 from runner.reports.html.log_reading import NodeLogs
 from runner.reports.html.merged_logs import Focus, merge_logs
 
@@ -142,3 +143,9 @@ def test_the_telling_line_of_a_real_refusal_is_a_lead(tmp_path, name):
     case = REFUSALS[name]
     folder = stored(tmp_path, case["lines"], *case["events"], names=case["names"], end=99)
     assert any(case["telling"] in quote for quote in log_quotes(case["verdict"], folder))
+
+
+def test_a_long_digest_keeps_every_lead():
+    row = {**FAILURE, "reason": "stuck " * 300, "nodes": {}}
+    digest = run_digest({"verdict": "violated", "expectations": [row]}, ["first", "second", "third"])
+    assert digest.items[0].details[-1].lines == ["first", "second", "third"]
