@@ -75,15 +75,11 @@ def _read(folder: Path | None) -> _Run | None:
     try:
         events = logs.observe(Reader(folder / "journal.jsonl").events(brief=lambda: True))
         last = {event["event"]: event for event in events}
+        names = [node["name"] for node in last["run"]["nodes"]]
     except JournalError, KeyError, ValueError:
         return None
     end = last.get("heal") or last.get("sample") or last.get("end") or last["run"]
-    return _Run(
-        logs,
-        [node["name"] for node in last["run"]["nodes"]],
-        last.get("steady", {}).get("zero", 0.0),
-        end["t"],
-    )
+    return _Run(logs, names, last.get("steady", {}).get("zero", 0.0), end["t"])
 
 
 def _templates(folder: Path | None, focus: Focus) -> Counter[str]:
