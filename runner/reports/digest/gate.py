@@ -288,7 +288,7 @@ def _omitted(gate: Record) -> Iterator[Item]:
     unchecked = gate.get("not_checked", ())
     unchecked = candidate.with_outages_joined(unchecked) if "candidate" in gate else unchecked
     yield from _by_scenarios(gate, unchecked, omissions.not_checked_items)
-    yield from _by_scenarios(gate, gate.get("waivers", ()), omissions.waiver_items)
+    yield from _by_scenarios(gate, omissions.pooled(gate.get("waivers", ())), omissions.waiver_items)
     if spots := gate.get("blind_spots"):
         defects = joined(NOUNS.get(one["defect"], one["defect"]) for one in spots)
         yield Item(Mark.SKIPPED, f"not checked in every scenario and step: {defects}")

@@ -82,6 +82,17 @@ def _subject(entry: Record) -> str:
     return "finality" if fact == "finalized" else f"{subject} of {fact}"
 
 
+def pooled(waivers: Iterable[Record]) -> list[Record]:
+    """Join a gate's waivers that differ only in their steps, which each scenario has its own names for."""
+    joint: dict[str, Record] = {}
+    for one in waivers:
+        key = repr({**one, "steps": bool(one["steps"]), "scenarios": None})
+        first = joint.get(key, one)
+        lists = {name: [*dict.fromkeys([*first[name], *one[name]])] for name in ("steps", "scenarios")}
+        joint[key] = {**first, **lists}
+    return list(joint.values())
+
+
 def waiver_items(entries: Iterable[Record], scope: str = "") -> Iterator[Item]:
     """Describe waivers, with one item for those that differ only in their checks."""
     by_rest: dict[str, list[str]] = {}

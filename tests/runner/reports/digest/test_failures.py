@@ -19,6 +19,7 @@ from runner.records.blind_spots import Incident
 from runner.reports.digest.gaps import undecided
 from runner.reports.digest.gate import gate_digest
 from runner.reports.digest.model import Mark
+from runner.reports.digest.omissions import pooled
 from runner.reports.digest.run import run_digest
 from runner.reports.formatting import Paint
 from runner.reports.gate import markdown, render_text
@@ -201,3 +202,13 @@ def test_a_replaced_container_that_exits_before_it_is_seen_has_the_new_version()
     index, _ = index_of(journal.events())
     network = SimpleNamespace(groups=[SimpleNamespace(members=["n1"], version="old")])
     assert [versions_at(index, network, {"n1": t})["n1"] for t in (9, 11)] == ["old", "new"]
+
+
+def test_a_gate_lists_a_waiver_once_for_the_steps_of_all_its_scenarios():
+    waiver = {"check": "nothing_twice", "reason": "why", "source": "network", "nodes": [], "fact": ""}
+    own = {"a": ["upgrade", "crash"], "b": ["upgrade", "restart"], "c": []}
+    joint = pooled({**waiver, "steps": steps, "scenarios": [name]} for name, steps in own.items())
+    assert [(one["steps"], one["scenarios"]) for one in joint] == [
+        (["upgrade", "crash", "restart"], ["a", "b"]),
+        ([], ["c"]),
+    ]
