@@ -131,6 +131,8 @@ def _message_in(document: Any) -> str:
         if isinstance(document, list):
             document = next(iter(document), None)
         if isinstance(document, Mapping):
+            if "code" in document and all(isinstance(document.get(key), str) for key in ("message", "data")):
+                return f"{document['message']}: {document['data']}"  # a JSON-RPC error
             document = next((document[key] for key in _MESSAGE_KEYS if document.get(key)), None)
     return document if isinstance(document, str) else ""
 

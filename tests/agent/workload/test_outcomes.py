@@ -67,6 +67,7 @@ CHECKED = {"result": {"code": 2, "log": "bad nonce"}}
     [
         ({}, 400, '{"error": "nonce too low"}', "status 400: nonce too low"),
         ({}, 503, '{"errors": [{"message": "read-only"}]}', "status 503: read-only"),
+        ({}, 500, json.dumps({"error": RPC_ERROR}), "status 500: Internal error: mempool is full"),
         ({}, 429, "slow\ndown\n", "status 429: slow down"),
         ({}, 502, "<html>Bad Gateway</html>", "status 502"),
         ({}, 400, "{}", "status 400"),
