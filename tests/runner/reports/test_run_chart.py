@@ -96,7 +96,7 @@ def test_window_bounds_are_computed_for_each_expectation_phase(held):
     assert window(rows["before-faults"], faults, -2.0, 40.0) == (-2.0, 0.0)
     assert window(rows["during-split"], faults, -2.0, 40.0) == (10.02, 20.0)
     assert window(rows["after-split"], faults, -2.0, 40.0) == (20.0, 35.0)
-    assert window(rows["after-crash"], faults, -2.0, 40.0) == (32.0, 40.0)
+    assert window(rows["after-crash"], faults, -2.0, 40.0) == (32.02, 40.0)
     assert window(rows["always"], faults, -2.0, 40.0) == (0.0, 40.0)
 
 
