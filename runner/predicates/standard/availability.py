@@ -39,8 +39,8 @@ class AvailableInFaults(Available):
         """
         period, works = present_quorum(view), required_work(view, self.fact)
         faults = duties.fault_times(view, period.rolls).overlapping(view.now.t, view.now.t)
-        summary, outages = f"no healthy quorum was out of service for more than {self.within}", NEVER
-        open_outages, worked = [], []
+        summary = f"while a fault lasted, no healthy quorum was out of service for more than {self.within}"
+        outages, open_outages, worked = NEVER, [], []
         for work in works if faults and period.healthy else ():
             evidence = self._examine_work(work, period, faults[0][0], view)
             is_owed = period.is_healthy and period.is_certain
