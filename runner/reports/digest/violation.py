@@ -153,7 +153,7 @@ def _nodes(row: Record, cause: Cause) -> str:
 def _when(row: Record, cause: Cause) -> list[str]:
     """Date a failure, and place it among the faults. Most events have their time in their own text."""
     if row["phase"] == "after":
-        time = "" if cause.at_s is None else f"at {cause.at_s:.1f} s: "
+        time = "" if cause.at_s is None else f"sampled at {cause.at_s:.1f} s: "
         return [time + cause.course, *[f"it began {cause.place}"] * bool(cause.fault)]
     at_s = deciding_time(row) if cause.kind == "fork" else None
     time = cause.course or ("" if at_s is None else f"first seen at {at_s:.1f} s")
