@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import PurePath
 
+from runner.evidence.findings.advice import AFTER_VIOLATION, REACH_END
 from runner.evidence.findings.finding import Answer
 from runner.judge.verdict.node_versions import versions_at
 from runner.judge.verdict.remedies import fitted
@@ -38,11 +39,14 @@ def with_context(
         fault = index.occurrences.get(result.of) or index.occurrences.get(first.fault)
         line = next((step.line for step in scenario.timeline if fault and step.name == fault.step), 0)
         reason = f"{first.place}, {reason}" if first.fault else reason
+    remedy = fitted(result.remedy, window.expectation, scenario)
+    if index.end_reason == "violated":
+        remedy = remedy.replace(REACH_END, AFTER_VIOLATION)
     return replace(
         result,
         reason=reason,
         causes=causes,
-        remedy=fitted(result.remedy, window.expectation, scenario),
+        remedy=remedy,
         source=PurePath(scenario.file).name + (f":{line}" if line and scenario.file else ""),
         node_versions=_versions(result, window, scenario.network, index),
     )

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Annotated, ClassVar
 from pydantic import Field
 
 from faults.fields import Duration, DurationField
+from runner.evidence.findings.advice import REACH_END
 from runner.evidence.findings.evidence import Coverage, Evidence, Gap, NodeEvidence
 from runner.evidence.findings.share import PercentField, names
 from runner.predicates.predicate import Predicate
@@ -92,7 +93,7 @@ class WorkloadPredicate(Predicate):
                 if load.run_has_finished
                 else "writes are read back at the end"
             )
-            return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
+            return Evidence(gaps=(Gap(text, REACH_END),))
         evidence = self.examine_load(load, view)
         if evidence.overall != self.whole_run:
             evidence = replace(evidence, overall=self.whole_run)

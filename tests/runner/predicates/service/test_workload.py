@@ -2,6 +2,7 @@
 
 import pytest
 
+from runner.evidence.findings.advice import AFTER_VIOLATION, REACH_END
 from runner.judge.judge import judge
 from runner.predicates.service.serves import CHECK_FAILOVER
 from tests.builders.journals import Journal, World, expect, names, scenario
@@ -89,6 +90,13 @@ def holds_at(*readers):
 def test_nothing_lost_predicate_is_unknown_without_writes_or_a_complete_read_back(load, why):
     answer, reason = always(load, "nothing_lost")
     assert (answer, why in reason) == ("unknown", True), reason
+
+
+@pytest.mark.parametrize(("why", "remedy"), [("interrupt", REACH_END), ("violated", AFTER_VIOLATION)])
+def test_only_a_run_that_the_user_cut_short_is_told_to_reach_its_end(why, remedy):
+    journal = Journal(World(list(N)), until=40.0, why=why)
+    (result,) = run(sent(seeks=False), expect("always", "nothing_lost"), journal=journal).values()
+    assert result.remedy == remedy
 
 
 def test_predicate_on_a_workload_that_sent_nothing_is_unknown():
