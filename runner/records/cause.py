@@ -59,7 +59,7 @@ class Cause:
     seen: tuple[Observation, ...] = field(default=(), compare=False, repr=False)
     """What the condition found at ``at_s``. A condition on events, such as ``no_crash``, dates its own."""
     at_s: float | None = field(default=None, compare=False, repr=False)
-    """The time that decided the condition, in timeline seconds; for a missed recovery, its deadline."""
+    """The time of the deciding sample, in timeline seconds; for a missed deadline, the last before it."""
     fault: str = field(default="", compare=False, repr=False)
     """The fault during or after which the failure began. For a recovery, only set if that is not its own."""
     during_fault: bool = field(default=False, compare=False, repr=False)
