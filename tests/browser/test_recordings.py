@@ -198,7 +198,7 @@ def test_the_time_after_the_last_sample_is_not_observed_and_looks_unlike_a_node_
     browser.execute_cdp_cmd("Emulation.setEmulatedMedia", media)
     try:
         page, verdict, _ = trial(*ETCD, "t=1000")
-        assert texts(page, "#summary") == ["3 not observed"]
+        assert texts(page, "#summary") == ["3 not observed · 1 on old · 2 on new"]
         assert texts(page, "#values li") == ["Not observed at this time"]
         assert "not observed" in texts(page, "#key li")
         for canvas in ("lanes", "chart"):
@@ -223,7 +223,7 @@ def test_each_log_line_of_the_verdict_is_found_when_it_is_pasted(trial, which):
     for quote in quotes:
         node, text, times = re.fullmatch(r"(\w+): (.*?)(?: \(×(\d+)\))?", quote).groups()
         assert search(page, text) >= 1
-        assert search(page, quote) >= int(times or 1)
+        assert search(page, quote) == int(times or 1)
         assert set(texts(page, "#log-lines .line > :nth-child(2)")) == {node}
 
 
@@ -234,6 +234,8 @@ def test_the_search_ignores_spacing_and_cuts_and_finds_a_line_of_a_log_file(tria
     assert (
         search(page, "n1 n2 (new): exited unexpectedly at 2.1 s (exit code 2); its log ends: lock file") == 1
     )
+    for wrapped in ("log ends: lock file", "ends: lock file", "code 2): lock file"):
+        assert search(page, wrapped) == 1
     assert search(page, "will not … lock file, or any other") == 0
     raw = next(line for line in (run / "logs" / "n2.log").read_text().splitlines() if "error" in line)
     assert 0 < search(page, f"n2 (old): exited unexpectedly at 3.0 s (exit code 1): {raw[:160]}…") < 50
@@ -242,6 +244,22 @@ def test_the_search_ignores_spacing_and_cuts_and_finds_a_line_of_a_log_file(tria
     assert 0 < search(page, raw) < 50
     assert search(page, "v1: I committed state module=state height=5 …") == 1
     assert search(page, "v1: I committed state module=state height=5 … (×41)") == 41
+
+
+def test_a_counted_quote_finds_its_kind_and_a_selected_line_keeps_its_place(trial):
+    from selenium.webdriver.common.keys import Keys
+
+    page, _, run = trial(*ETCD)
+    lines = (run / "logs" / "n2.log").read_text().splitlines()
+    times = sum("lost TCP streaming" in line and '"error":"EOF"' in line for line in lines)
+    quote = "n2: warn lost TCP streaming … error=EOF … type=stream Message"
+    assert 0 < search(page, quote) < times
+    assert search(page, f"{quote} (×{times})") == times
+    click(page, "#log-lines .time", "s")
+    selected = texts(page, ".selected")
+    page.find_element("id", "log-text").send_keys(Keys.CONTROL, "a", Keys.NULL, Keys.DELETE)
+    assert shown_lines(page) > times
+    assert texts(page, ".selected") == selected != []
 
 
 def test_warnings_and_errors_include_a_level_in_brackets(trial):
@@ -283,6 +301,7 @@ def test_a_failure_that_is_not_new_links_a_trial_that_names_only_the_previous_pr
     target = link(page, "header li.note a")
     assert target == url(recordings / "etcd-gate" / "trials" / regression["run"])
     header = visit(target).find_element("css selector", "header").text
+    assert header.startswith("Control:")
     assert "etcd-3.5.30" in header
     assert "3.6.18" not in header
     (run,) = recordings.glob("cometbft-gate/trials/*-previous")
@@ -337,6 +356,22 @@ def test_a_mixed_network_shows_the_version_of_each_node(trial):
     assert texts(page, "#summary")[0].endswith("1 on old · 2 on new")
     page, _, _ = trial(*ETCD, "t=0")
     assert texts(page, "#summary")[0].endswith("3 on old")
+
+
+def test_a_version_changes_when_its_process_starts(trial):
+    _, _, run = trial(*ETCD)
+    events = list(Reader(run / "journal.jsonl"))
+    zero = next(one["zero"] for one in events if one["event"] == "steady")
+    started_s = next(one["t"] for one in events if one.get("why") == "upgrade") - zero
+    for offset_s, expected in ((-0.002, "3 on old"), (0.002, "2 on old · 1 on new")):
+        assert texts(trial(*ETCD, f"t={started_s + offset_s}")[0], "#summary")[0].endswith(expected)
+
+
+def test_a_chart_gives_the_last_value_of_a_node_that_is_down(trial):
+    _, verdict, _ = trial("devnet-gate", 0)
+    down_s = verdict["faults"][-1]["intervals"][0]["started_s"] + 2
+    page, _, _ = trial("devnet-gate", 0, f"t={down_s}&chart=height")
+    assert any(re.search(r"not reported \(last: \w+\)", one) for one in texts(page, "#values li"))
 
 
 def test_the_tab_key_skips_the_log_and_the_arrow_keys_move_through_it(trial):

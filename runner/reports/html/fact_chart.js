@@ -104,24 +104,30 @@ class FactChart {
     }
   }
 
+  // A verdict may quote the last value of a node that no longer reports one.
+  describe(node, at) {
+    const last = this.track.of[node].subarray(0, at + 1).findLastIndex(Number.isFinite), value = this.run.formatValue(this.track, node, last);
+    return last === at ? value : `not reported${last < 0 ? "" : ` (last: ${value})`}`;
+  }
+
   // List the values at the cursor, those of failing nodes first.
-  show(at) {
+  show(at, seconds) {
     const { run, track } = this, items = [];
     if (at === run.samples) return $("values").replaceChildren(element("li", "", "Not observed at this time"));
     for (const failing of [true, false]) {
       const groups = new Map();
       run.names.forEach((_, node) => {
         if (run.failing.has(node) !== failing) return;
-        const value = run.formatValue(track, node, at);
+        const value = this.describe(node, at);
         if (!groups.has(value)) groups.set(value, []);
         groups.get(value).push(node);
       });
       for (const [value, nodes] of [...groups].slice(0, CHART.labelled)) {
-        items.push(element("li", failing ? "word violated" : "", `${run.formatNodes(nodes)}: ${value === "–" ? "not reported" : value}`));
+        items.push(element("li", failing ? "word violated" : "", `${run.formatNodes(nodes)}: ${value}`));
       }
       if (groups.size > CHART.labelled) items.push(element("li", "", `${groups.size - CHART.labelled} more values`));
     }
     if (track.kind === "number" && Number.isFinite(this.limits?.[at])) items.push(element("li", "", `╌╌ bound: ${this.limits[at]}`));
-    $("values").replaceChildren(element("li", "", `At ${formatTime(run.times[at], 1)}`), ...items);
+    $("values").replaceChildren(element("li", "", `At ${formatTime(seconds, 1)}`), ...items);
   }
 }

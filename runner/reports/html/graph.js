@@ -52,7 +52,7 @@ class Graph {
     });
   }
 
-  draw(at) {
+  draw(at, seconds) {
     const { run, canvas } = this, width = canvas.parentElement.clientWidth;
     const height = Math.min(380, Math.max(260, width * 0.5)), few = run.names.length <= FEW, colours = new Colours(run);
     const groups = this.groups(at), pen = penFor(canvas, width, height);
@@ -78,7 +78,7 @@ class Graph {
         pen.moveTo(x + size, y - size); pen.lineTo(x - size, y + size); pen.stroke();
       }
       pen.fillStyle = colours.of(run.failing.has(i) ? "violated" : "ink");
-      if (few || (run.failing.has(i) && run.failing.size <= 10)) pen.fillText(run.label(i, at), x, y + size + 10, 90);
+      if (few || (run.failing.has(i) && run.failing.size <= 10)) pen.fillText(run.label(i, seconds), x, y + size + 10, 90);
     });
   }
 }

@@ -19,7 +19,7 @@ class Lanes {
     const columns = Math.min(width, 2400), picture = new ImageData(columns, count);
     const colours = new Colours(run), paint = this.painter(colours), known = new Map();
     for (let x = 0; x < columns; x++) {
-      const at = run.observedAt(this.view.timeAt((x + 0.5) / columns));
+      const at = run.indexAt(track, this.view.timeAt((x + 0.5) / columns));
       for (let i = 0; i < count; i++) {
         const colour = paint(this.order[i], at);
         if (!known.has(colour)) known.set(colour, bytesOf(colour));
@@ -64,15 +64,15 @@ class Lanes {
     };
   }
 
-  // Draw the nodes' names, with their versions at a sample.
-  label(at) {
+  // Draw the nodes' names, with their versions at a time.
+  label(seconds) {
     const { run, order, high } = this, colours = new Colours(run), width = this.names.parentElement.clientWidth, step = Math.max(1, Math.ceil(13 / high));
     const pen = penFor(this.names, width, high * order.length);
     pen.textAlign = "right";
     order.forEach((node, i) => {
       pen.fillStyle = colours.of(run.failing.has(node) ? "violated" : "ink");
       if (run.failing.has(node)) pen.fillRect(width - 3, i * high, 3, Math.max(high, 3));
-      if (i % step === 0) pen.fillText(run.label(node, at), width - 6, Math.max(6, (i + 0.5) * high), width - 6);
+      if (i % step === 0) pen.fillText(run.label(node, seconds), width - 6, Math.max(6, (i + 0.5) * high), width - 6);
     });
   }
 }

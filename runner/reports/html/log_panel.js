@@ -6,7 +6,7 @@ const LOG_FILTERS = ["log-text", "log-node", "log-level"];
 class LogPanel {
   constructor(run, logs, seek, onFilter) {
     Object.assign(this, { run, seek, seconds: 0 });
-    this.lines = logs.lines.map(([t, node, level, isNew, text]) => ({ t, node, level, isNew, text }));
+    this.lines = logs.lines.map(([t, node, level, isNew, text, kind]) => ({ t, node, level, isNew, text, kind }));
     this.kinds = logs.kinds.map(([index, count, nodes, violates]) => ({ line: this.lines[index], count, nodes, violates }));
     const logged = new Set(this.lines.map((line) => line.node));
     $("log-node").append(...run.names.filter((name) => logged.has(name)).map((name) => new Option(name, `=${name}`)));

@@ -25,13 +25,16 @@ MAX_KINDS = 60
 def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> dict[str, Any]:
     """Return the log data of a report. ``zero`` is the time of the steady state on the run's clock.
 
-    ``lines`` has [time, node, level, is new, text] for each line shown. A kind is a group of similar lines.
+    ``lines`` has [time, node, level, is new, text, number of its kind] for each line shown. A kind is a
+    group of similar lines.
+
     ``kinds`` has [index of its example in ``lines``, line count, node count, whether it violated an
     expectation] for each notable kind, the most relevant first.
     """
     all_lines = read_lines(logs, names, zero, focus)
     kinds = kinds_of(all_lines, Contrast(focus, logs.context, zero, names))
     kind_of = {line: kind for kind in kinds for line in kind.lines}
+    numbers = {line: number for number, kind in enumerate(kinds) for line in kind.lines}
     leads = {kind.template for kind in leads_among(kinds)}
     notable = sorted(
         filter(_is_notable, kinds), key=lambda kind: (not kind.match, kind.template not in leads, kind.rank())
@@ -42,7 +45,7 @@ def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) 
     index = {line: i for i, line in enumerate(shown)}
     return {
         "lines": [
-            [line.t, line.node, kind_of[line].level, kind_of[line].is_new, compact(line.text)]
+            [line.t, line.node, kind_of[line].level, kind_of[line].is_new, compact(line.text), numbers[line]]
             for line in shown
         ],
         "kinds": [

@@ -106,8 +106,9 @@ class Page {
     this.violation = index;
     if (violation) {
       run.failing = new Set(violation.nodes.map((name) => run.names.indexOf(name)));
-      // Reasons round times to 0.1 s. The first sample from then on shows the violation.
-      this.opensAt = run.times.find((t) => t >= violation.at - 0.055) ?? violation.at;
+      // The first sample from then on shows the violation. Samples round times to 0.01 s, older verdicts to 0.1 s.
+      const rounding = violation.at === Number(violation.at.toFixed(1)) ? 0.055 : 0.0055;
+      this.opensAt = Math.max(violation.at, run.times.find((t) => t >= violation.at - rounding) ?? violation.at);
       document.querySelectorAll(".violation").forEach((part, i) => { part.hidden = i !== index; });
       document.querySelectorAll("[data-violation]").forEach((button, i) => button.setAttribute("aria-pressed", i === index));
       const charts = violation.charts.filter((c, i, all) => run.track(c.track) && all.findIndex((o) => o.track === c.track) === i);
@@ -195,14 +196,14 @@ class Page {
   // Update everything that depends on the cursor.
   show(seconds) {
     const { run, view } = this, at = run.observedAt(seconds);
-    Object.assign(this, { seconds, at });
+    Object.assign(this, { seconds });
     this.slider.value = run.sampleAt(seconds);
     this.slider.setAttribute("aria-valuetext", `${seconds.toFixed(1)} seconds`);
     $("trace").style.setProperty("--cursor", `${100 * view.share(seconds)}%`);
-    this.chart?.show(at);
+    this.chart?.show(at, seconds);
     this.logs?.show(seconds);
-    this.graph.draw(at);
-    this.lanes.label(at);
+    this.graph.draw(at, seconds);
+    this.lanes.label(seconds);
     this.updateLink();
     const count = (test) => run.names.filter((_, i) => !run.helpers.has(i) && test(i)).length;
     const chains = run.chain ? new Set(run.names.map((_, i) => run.chain.of[i][at]).filter((c) => !Number.isNaN(c))).size : 0;
@@ -213,8 +214,8 @@ class Page {
     if (chains > 1) words.push(`${chains} chains`);
     const cut = run.cut ? count((n) => run.cut.of[n][at] > 0) : 0;
     if (cut) words.push(`${cut} cut off from others`);
-    run.versions?.texts.forEach((version, i) => {
-      const nodes = count((n) => run.versions.of[n][at] === i);
+    run.versions?.texts.forEach((version) => {
+      const nodes = count((n) => run.versionOf(n, seconds) === version);
       if (nodes) words.push(`${nodes} on ${version}`);
     });
     $("moment").textContent = formatTime(seconds, 1);
@@ -225,14 +226,14 @@ class Page {
 
   table() {
     if (!$("all-nodes").open) return;
-    const { run, at } = this, cells = (kind, words) => {
+    const { run, seconds } = this, cells = (kind, words) => {
       const row = document.createElement("tr");
       row.append(...words.map((word) => { const cell = document.createElement(kind); cell.textContent = word; return cell; }));
       return row;
     };
     const owner = (text) => (run.participants.length ? [text] : []);
     $("nodes").replaceChildren(cells("th", [...owner("participant"), "node", ...run.tracks.map((t) => (t === run.state ? "state" : t.label.toLowerCase()))]),
-      ...run.order.map((i) => cells("td", [...owner(run.participantOf.get(i) ?? "–"), run.names[i], ...run.tracks.map((t) => run.formatValue(t, i, at))])));
+      ...run.order.map((i) => cells("td", [...owner(run.participantOf.get(i) ?? "–"), run.names[i], ...run.tracks.map((t) => run.formatValue(t, i, run.indexAt(t, seconds)))])));
   }
 
   hitTest(event) {
@@ -243,7 +244,7 @@ class Page {
 
   showTooltip(event) {
     const [node, seconds] = this.hitTest(event), { run } = this, at = run.observedAt(seconds);
-    const lines = run.tracks.map((t) => `${t === run.state ? "state" : t.label.toLowerCase()}: ${run.formatValue(t, node, at)}`);
+    const lines = run.tracks.map((t) => `${t === run.state ? "state" : t.label.toLowerCase()}: ${run.formatValue(t, node, run.indexAt(t, seconds))}`);
     $("lanes").title = `${run.names[node]} at ${(run.times[at] ?? seconds).toFixed(1)} s\n${lines.join("\n")}`;
   }
 

@@ -11,6 +11,7 @@ from typing import Any
 from runner.input_files import read_json
 from runner.judge.verdict.node_versions import UNNAMED, declared_version
 from runner.records.journal import JournalError, Reader
+from runner.records.migration import attempts
 from runner.records.run_directory import RunDirectory
 from runner.records.running_programs import Running, RunningProgram
 from runner.reports.run_state import RunState
@@ -50,6 +51,18 @@ class RunStart:
         # The first 19 characters of an ISO timestamp are the date and the time in whole seconds.
         date = str(header["wall"])[:19].replace("T", " ") + " UTC" if header.get("wall") else ""
         return cls(date, state.census(), [*named, *seen])
+
+
+def is_control(folder: Path) -> bool:
+    """Return whether the run in ``folder`` is a gate's repeat of a failed trial on the previous version."""
+    run = folder.resolve()
+    campaign = run.parent.parent
+    # The name alone does not tell, because a scenario may have any name.
+    for file in campaign.glob("attempts/*.json") if "-previous" in run.name else ():
+        with suppress(OSError, ValueError, KeyError, TypeError):
+            if (attempt := read_json(file))["run"] == run.name:
+                return bool(attempts.upgrade(attempt, campaign)["trial"]["role"] == "previous")
+    return False
 
 
 def run_programs(start: RunStart, network: Network, index: JournalIndex) -> Fields:

@@ -61,7 +61,7 @@ class Run {
   constructor(data) {
     Object.assign(this, { names: data.names, times: data.times, states: data.states, edges: data.edges, graph: data.graph });
     this.samples = data.times.length;
-    this.tracks = data.tracks.map((t) => decodeTrack(t, this.samples));
+    this.tracks = data.tracks.map((t) => decodeTrack(t, t.times?.length ?? this.samples));
     this.failing = new Set();
     Object.assign(this, { participants: data.participants, helpers: new Set(data.helpers), voteless: new Set(data.voteless) });
     this.participantOf = new Map(this.participants.flatMap(([name, clients]) => clients.map((i) => [i, name])));
@@ -84,9 +84,11 @@ class Run {
     return nodes.length > 3 ? `${this.names[nodes[0]]} and ${nodes.length - 1} more` : nodes.map((i) => this.names[i]).join(", ");
   }
 
+  versionOf(node, seconds) { return this.versions?.texts[this.versions.of[node][this.indexAt(this.versions, seconds)]]; }
+
   // Return a node's name, with its version in a mixed network.
-  label(node, at) {
-    const version = this.versions?.texts[this.versions.of[node][at]];
+  label(node, seconds) {
+    const version = this.versionOf(node, seconds);
     return version ? `${this.names[node]} (${version})` : this.names[node];
   }
 
@@ -117,11 +119,11 @@ class Run {
     return this.pairs;
   }
 
-  sampleAt(seconds) {
-    let low = 0, high = Math.max(0, this.samples - 1);
+  sampleAt(seconds, times = this.times) {
+    let low = 0, high = Math.max(0, times.length - 1);
     while (low < high) {
       const middle = (low + high + 1) >> 1;
-      if (this.times[middle] <= seconds) low = middle; else high = middle - 1;
+      if (times[middle] <= seconds) low = middle; else high = middle - 1;
     }
     return low;
   }
@@ -131,6 +133,9 @@ class Run {
     const at = this.sampleAt(seconds);
     return seconds >= this.times[at] && seconds <= this.ends[at] ? at : this.samples;
   }
+
+  // Return the index of a track's values at a time. A track of events has its own times.
+  indexAt(track, seconds) { return track.times ? this.sampleAt(seconds, track.times) : this.observedAt(seconds); }
 
   formatValue(track, node, at) {
     const value = track.of[node][at];

@@ -8,10 +8,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from heapq import merge
 from itertools import islice
+from math import inf
 from typing import Any
 
 from runner.reports.formatting import format_names
 from runner.reports.html.tracks import Track
+from runner.reports.run_chart import interval_ends
 from runner.reports.workload_summary import format_latency
 from runner.workload.history import ACKNOWLEDGED, Stream, WorkloadHistory, latency_ms, tally
 from runner.workload.losses import duplicates, missing, union
@@ -139,11 +141,13 @@ def _fault_steps(faults: Sequence[Mapping[str, Any]], start: float, end: float) 
     steps = []
     for fault in faults:
         for span in fault["intervals"]:
-            began, ended = span.get("started_s"), span.get("ended_s")
-            if began is not None and began <= end and (ended is None or ended >= start):
+            began, (ended, _) = span.get("started_s"), interval_ends(fault, span, inf)
+            if began is not None and began <= end and ended >= start:
                 steps.append((began, f"fault {fault['name']} began on {format_names(fault['targets'])}"))
-                if ended is not None and ended <= end:
-                    steps.append((ended, f"fault {fault['name']} ended"))
+                if began < ended <= end:
+                    # An action, such as an upgrade that stays, is not undone where its bar ends.
+                    verb = "ended" if ended == span.get("ended_s") else "completed"
+                    steps.append((ended, f"fault {fault['name']} {verb}"))
     return sorted(steps)[:MAX_FAULT_STEPS]
 
 

@@ -22,7 +22,7 @@ from runner.reports.html.conditions import FaultSettings, failed_conditions, par
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
 from runner.reports.html.log_reading import NodeLogs
 from runner.reports.html.merged_logs import Focus, merge_logs
-from runner.reports.html.provenance import RunStart, run_programs
+from runner.reports.html.provenance import RunStart, is_control, run_programs
 from runner.reports.html.rendering import pack_data, render_page
 from runner.reports.html.request_histories import LABELS, MAX_HISTORIES, Anomalies
 from runner.reports.html.time_series import record
@@ -88,6 +88,7 @@ def render_run_report(
         blind_spots=blind_spots.sections(verdict),
         **_header(scenario, journal, verdict, index, Path(folder)),
         campaign=_campaign_link(Path(folder), page_folder),
+        is_control=is_control(Path(folder)),
         violations=violations,
         logs=merged_logs,
         # An example of each of the most relevant kinds of log line; ``kind[0]`` is its index.

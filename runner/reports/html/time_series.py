@@ -5,7 +5,6 @@ The journal is replayed through the judge's ``History``, so the report and the v
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -265,14 +264,14 @@ def record(
     history = History(index, requested, groups=declarations(scenario.network))
     recording = Recording(names, facts, computed, conflicts or {})
     _replay(journal, index, history, recording)
-    tracks = [*recording.tracks(), *_version_track(scenario.network, index, recording.times)]
+    tracks = [track.encoded(names) for track in recording.tracks()]
     kind = "overlay" if "overlay" in recording.edges else "sockets"
     return {
         "names": names,
         "times": recording.times,
         "states": STATES,
         "blocks": sorted(history.memory.ledgers),
-        "tracks": [track.encoded(names) for track in tracks],
+        "tracks": [*tracks, *_version_track(scenario.network, index, names)],
         "graph": kind if kind in recording.edges else "",
         "edges": recording.edges.get(kind, []),
         **_membership(history.roster),
@@ -295,21 +294,23 @@ def _replay(journal: Iterable[Event], index: JournalIndex, history: History, rec
             recording.add_resources(len(recording.times) - 1, event["resources"], history)
 
 
-def _version_track(network: Network, index: JournalIndex, times: Sequence[float]) -> Iterator[Track]:
-    """Yield each node's version over time, as the verdict names it, if the nodes ran several."""
-    changed: dict[int, set[str]] = defaultdict(set, {0: {node.name for node in index.nodes}})
+def _version_track(network: Network, index: JournalIndex, names: Sequence[str]) -> Iterator[dict[str, Any]]:
+    """Yield each node's version over time, as the verdict names it, if the nodes ran several.
+
+    The track has ``times`` of its own, because a process may start and exit between two samples.
+    """
+    changed: dict[float, set[str]] = defaultdict(set, {0.0: set(names)})
     events = [(one["t"], one["node"]) for one in (*index.lifecycle_events, *index.replacements)]
     events += ((t, node) for node, reports in index.reports.items() for t, _ in reports)
     for t, node in events:
-        changed[bisect_left(times, round(t - index.start, 2))].add(node)
+        changed[t].add(node)
     track, seen = Track("running_version", "Running version", "text"), set[str]()
-    for bucket in sorted(changed.keys() & range(len(times))):
-        rounded_up = index.start + times[bucket] + 0.005
-        versions = versions_at(index, network, dict.fromkeys(changed[bucket], rounded_up))
-        track.record_all(bucket, versions)
+    for at, t in enumerate(times := sorted(changed)):
+        versions = versions_at(index, network, dict.fromkeys(changed[t], t))
+        track.record_all(at, versions)
         seen.update(versions.values())
     if len(seen) > 1:
-        yield track
+        yield {**track.encoded(names), "times": [round(t - index.start, 3) for t in times]}
 
 
 def _membership(roster: Roster) -> dict[str, Any]:

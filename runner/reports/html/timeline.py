@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from runner.reports.digest.violation import deciding_time
 from runner.reports.formatting import fault_label, format_duration
 from runner.reports.run_chart import interval_ends, recovery_marker, window
 
@@ -130,8 +131,8 @@ def _fault_warning(fault: Mapping[str, Any]) -> str:
 
 
 def failure_time(one: Mapping[str, Any], end_s: float) -> float:
-    """Return the time at which the expectation ``one`` failed, or ``end_s`` if it has no such time."""
-    return end_s if one.get("failed_s") is None else float(one["failed_s"])
+    """Return the time that decided the expectation ``one``, or ``end_s`` if it has no such time."""
+    return end_s if (at_s := deciding_time(one)) is None else at_s
 
 
 def _expectation_row(

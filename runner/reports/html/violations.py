@@ -23,7 +23,6 @@ from runner.records.cause import Cause, Observation
 from runner.records.seriousness import failure_rank
 from runner.reports.digest.violation import (
     causes_of,
-    deciding_time,
     distinct_violations,
     failing_nodes,
     observed,
@@ -32,7 +31,7 @@ from runner.reports.digest.violation import (
 from runner.reports.html.log_reading import printable
 from runner.reports.html.register_anomalies import unordered_operations
 from runner.reports.html.request_histories import LABELS, Anomalies, count_track, success_track
-from runner.reports.html.timeline import Scale
+from runner.reports.html.timeline import Scale, failure_time
 from runner.reports.html.tracks import Track
 from runner.reports.run_chart import window
 from runner.scenario.model import Is, Named, Not, Scenario
@@ -85,10 +84,14 @@ class Violation:
         """Return a sort key that puts the conditions that failed first."""
         return min(map(self.causes.index, self.causes_of(leaf)), default=len(self.causes))
 
-    def node_groups(self) -> list[tuple[str, str]]:
-        """Return (node names, finding) as the digest gives them. A whole statement has no names."""
+    def node_groups(self) -> list[tuple[str, str, bool]]:
+        """Return (node names, finding, whether any fails) as in the digest. A statement has no names."""
         return [
-            (names, one.text if one.height is None else f"{one.text} at height {one.height}")
+            (
+                names,
+                one.text if one.height is None else f"{one.text} at height {one.height}",
+                not set(one.nodes).isdisjoint(self.nodes),
+            )
             for names, one in self.seen
         ]
 
@@ -152,7 +155,7 @@ class Explainer:
         conditions = list(_conditions(self.scenario, row))
         causes = causes_of(row) or sorted(_causes(row), key=lambda cause: failure_rank([cause]))
         causes += (cause for cause in _causes(row) if cause not in causes)
-        at_s = max(start, end) if (decided_s := deciding_time(row)) is None else decided_s
+        at_s = failure_time(row, max(start, end))
         violation = Violation(title(row), at_s, failing_nodes(row), observed(row), causes=causes)
         failed_first = sorted(conditions, key=lambda condition: violation.rank(condition[0]))
         for leaf, negated in failed_first:

@@ -223,6 +223,7 @@ def test_report_shows_workload_statistics(loaded):
         "st3fa9c1s0000n000000007, acknowledged by n1",
         "before: 3.9 ms",
         "250 × status 400",
+        "unknown: neither acknowledged nor refused",
     ):
         assert message in text, message
     assert not any(tag == "img" for tag, _ in Tags(page).found)

@@ -1,12 +1,16 @@
 """Reports explain a violation: its time, nodes, chart, requests, panic and hashes."""
 
+import json
 from html import unescape
 
 import pytest
 
-from runner.judge.judge import judge
+from runner.judge.judge import index_of, judge
 from runner.reports.formatting import format_duration
+from runner.reports.html.provenance import is_control
+from runner.reports.html.request_histories import Anomalies
 from runner.reports.html.run import render_run_report
+from runner.reports.html.timeline import failure_time
 from runner.reports.run_summary import summary
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 from tests.builders.workload_events import Load
@@ -71,6 +75,36 @@ def test_report_shows_the_request_history_of_a_lost_write():
     assert value(data, violation["charts"][0]["track"], "n3", len(data["times"])) == 3
     for step in ("sent to n2", "fault split ended", "final read-back: missing at n3; present at n1 n2"):
         assert step in page
+
+
+@pytest.mark.parametrize(("healed", "last"), [(None, (3.0, "completed")), (True, (20.0, "ended"))])
+def test_an_upgrade_that_stays_does_not_end_in_the_history_of_a_request(healed, last):
+    span = {"started_s": 2.0, "effective_s": 3.0, "ended_s": 20.0}
+    fault = {"name": "canary", "kind": "upgrade", "targets": ["n1"], "healed": healed, "intervals": [span]}
+    index, _ = index_of(losing().events())
+    steps = Anomalies(index.loads["payments"], "lost").histories([fault], index.start)[0]["steps"]
+    assert [(at, text.split()[2]) for at, text in steps if "canary" in text] == [(2.0, "began"), last]
+
+
+def test_the_timeline_dates_a_failure_by_its_main_cause():
+    cause = {"condition": "no_crash", "at_s": 2.0, "seen": [{"nodes": ["n1"], "text": "exited"}]}
+    assert failure_time({"phase": "always", "failed_s": 5.0, "causes": [cause]}, 9.0) == 2.0
+
+
+def test_a_card_marks_only_the_failing_nodes():
+    def edit(row):
+        for cause in row["causes"]:
+            cause["seen"] = [{"nodes": [node], "text": "height at 20"} for node in ("n3", "n1")]
+
+    page, _, _ = report(lagging(), expect("always", "lag <= 9"), edit=edit)
+    assert '<b>n3</b> height at 20</li><li><b class="other">n1</b>' in page
+
+
+@pytest.mark.parametrize("role", ["previous", "candidate"])
+def test_a_trial_is_a_control_if_its_gate_recorded_it_as_one(tmp_path, role):
+    (tmp_path / "attempts").mkdir()
+    (tmp_path / "attempts/00001.json").write_text(json.dumps({"run": "a-previous", "trial": {"role": role}}))
+    assert is_control(tmp_path / "trials/a-previous") == (role == "previous")
 
 
 def test_the_report_shows_the_request_history_of_a_stale_read():
