@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
 from runner.reports.blind_spots import not_checked
 from runner.reports.digest import comparisons
+from runner.reports.digest.extra_trials import RULE as EXTRA_TRIALS
 from runner.reports.digest.extra_trials import has_extra_trials
 from runner.reports.digest.gate import gate_digest
 from runner.reports.digest.text import digest_lines, markdown_block
@@ -91,14 +92,28 @@ def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str
     """Return each rule's name, status and evidence. ``most`` limits the number of evidence statements."""
     rows = []
     for rule in gate.get("rules", ()):
-        shown = rule["evidence"]
+        shown = [comparisons.qualified(text, gate) for text in rule["evidence"]]
         # Replace the middle statements with their count. The last two name the baseline and the test.
         if most and len(shown) > most:
             head, tail = shown[: most - 3], shown[-2:]
             omitted_count = len(shown) - (most - 1)  # the count itself takes one of the places
             shown = [*head, f"{omitted_count} more in gate.json", *tail]
+        shown += _scope(rule, gate)
         rows.append((clean(rule["rule"]), str(rule["status"]), clean("; ".join(shown))))
     return rows
+
+
+def _scope(rule: Mapping[str, Any], gate: Mapping[str, Any]) -> Iterator[str]:
+    """Say what a rule leaves to other rules, where its count would otherwise contradict the headline."""
+    if rule["rule"] in ("held", "no damage") and comparisons.failed_rollbacks(gate):
+        yield (
+            "this covers only the candidate: "
+            f"the rule '{comparisons.RULE}' judges the previous version's failure after the rollback"
+        )
+    extra = [one for one in gate.get("trials", ()) if one.get("extra") and one["verdict"] != "inconclusive"]
+    if rule["rule"] == "held" and extra:
+        noun = "repeat" if all(one.get("repeat") for one in extra) else "further trial"
+        yield f"the rule '{EXTRA_TRIALS}' counts the {count(len(extra), noun)}"
 
 
 def row(series: Mapping[str, Any]) -> tuple[str, ...]:

@@ -48,7 +48,10 @@ class GateCommands:
         # A sweep's values follow the first space.
         names = dict.fromkeys(scenario_names(name.partition(" ")[0] for name in series))
         commands = {"only": self.start_again(only=[*names], budget=None, sign=None)} if names else {}
-        if violated := next((one for one in failed if one.outcome == "violated" and one.run), None):
+        violations = [one for one in failed if one.outcome == "violated"]
+        # A failed rollback counts as held, but its run has the exit code of a violation.
+        violations += (one for one in trials if one.run in different and one.exit_code == 1)
+        if violated := next((one for one in violations if one.run), None):
             commands["keep"] = command(
                 "run",
                 RunDirectory(self.folder / TRIALS / violated.run).scenario,

@@ -24,7 +24,8 @@ from runner.scenario.timeline.rollbacks import final_rollback
 from runner.state.index import JournalIndex
 from runner.state.occurrences import Event
 
-MAX_FAILURE_CHARS = 240
+USUAL_FAILURE_CHARS, MAX_FAILURE_CHARS = 150, 600
+"""Beyond the usual length, only the statement on one node is finished, such as its last log line."""
 _READ_BACKS: Sequence[tuple[str, str, IncidentKind, str]] = (
     ("missing", "nothing_lost", "lost_write", "lacked acknowledged writes"),
     ("twice", "nothing_twice", "duplicate_write", "had duplicate writes"),
@@ -98,7 +99,13 @@ def _earlier_write_damage(
 def _first_failure(result: Result, verdict: Verdict) -> str:
     violated = sorted((one for one in verdict.expectations if one.verdict == "violated"), key=_seriousness)
     reasons = [*(one.reason for one in violated), *(one.text for one in result.damage), *result.reasons]
-    return shorten(reasons[0], MAX_FAILURE_CHARS, placeholder=" …")
+    return shortened(reasons[0], {node for one in violated for node in one.nodes})
+
+
+def shortened(reason: str, nodes: Iterable[str]) -> str:
+    """Cut a long reason between its statements on the ``nodes``."""
+    ends = [end for node in nodes if (end := reason.find(f"; {node} ", USUAL_FAILURE_CHARS)) >= 0]
+    return shorten(f"{reason[: min(ends)]} …" if ends else reason, MAX_FAILURE_CHARS, placeholder=" …")
 
 
 def _seriousness(result: ExpectationVerdict) -> int:

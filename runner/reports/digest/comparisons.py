@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from faults.name_lists import abbreviate
 from runner.records.comparison import FACTOR, MEASURES, ROLLBACK
@@ -16,6 +16,7 @@ NO_WAY_BACK = "rollback failed"
 """What reports call a trial in which only the previous version failed. Its record says ``held``."""
 TABLE_HEADING = ("comparison", "result", "previous", "candidate", "change (range)", "note")
 MAX_LISTED = 4
+_NOTHING = "nothing was compared with a previous version"
 _MAX_LISTED_WIDTH = 90
 _NARROW = 0.1
 """The uncertainty of a ratio that a list of unchanged measures states only once."""
@@ -67,10 +68,14 @@ def _finding(one: Record) -> str:
     return "; ".join(filter(None, (one["text"], _remark(one))))
 
 
-def finding_items(gate: Record) -> list[Item]:
-    """Describe the differences, and then the suspicions."""
+def finding_items(gate: Record, report: Callable[[str], str] = lambda _: "") -> list[Item]:
+    """Describe the differences, and then the suspicions. A failed rollback names its run's ``report``."""
     marks = {"different": Mark.FAILED, "suspected": Mark.UNKNOWN}
-    return [Item(mark, statement(one)) for status, mark in marks.items() for one in _with(gate, status)]
+    return [
+        Item(mark, statement(one), report=report(one["trials"][0]) if one["measure"] == ROLLBACK else "")
+        for status, mark in marks.items()
+        for one in _with(gate, status)
+    ]
 
 
 def other_items(gate: Record) -> Iterator[Item]:
@@ -83,7 +88,7 @@ def other_items(gate: Record) -> Iterator[Item]:
         rest = [f"{len(listed) - MAX_LISTED} more in gate.json"] * (len(listed) > MAX_LISTED)
         yield Item(Mark.NOTE, f"changes that refuse nothing: {'; '.join([*listed[:MAX_LISTED], *rest])}")
     if problem := gate["compared"]["problem"]:
-        yield Item(Mark.SKIPPED, f"nothing was compared with a previous version: {problem}")
+        yield Item(Mark.SKIPPED, f"{_NOTHING}: {problem}")
     by_reason: dict[str, list[str]] = {}
     for one in _with(gate, "not compared"):
         by_reason.setdefault(one["text"], []).append(label(one))
@@ -94,6 +99,14 @@ def other_items(gate: Record) -> Iterator[Item]:
         waiver = one["waiver"]
         name = f"{waiver['difference']}{waiver['of'] and ' of '}{waiver['of']} against {waiver['previous']}"
         yield Item(Mark.WARNING, f"the waiver for {name} accepts nothing: {one['text']}")
+
+
+def qualified(text: str, gate: Record) -> str:
+    """Say what was not compared, if a rollback or a repeat has set the versions against each other."""
+    has_rolled_back = any(one["measure"] == ROLLBACK for one in gate.get("comparisons", ()))
+    if text.startswith(_NOTHING) and (has_rolled_back or gate.get("regressions") or gate.get("deadlines")):
+        return f"the versions' speed, resource use and logs were not compared{text.removeprefix(_NOTHING)}"
+    return text
 
 
 def to_accept(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from faults.name_lists import abbreviate
@@ -59,11 +60,15 @@ def gate_digest(gate: Record, folder: Path | None = None) -> Digest:
         return Digest(gate["answer"], gate["gate"], "no trial could be judged", items)
     items = [*rules, *failures] if gate["answer"] == "launch" or _lacks_checks(gate) else [*failures, *rules]
     if "candidate" in gate:
-        items = _with_versions(items, gate)
+        items = _with_versions(items, gate, folder)
+        items = [replace(one, text=comparisons.qualified(one.text, gate)) for one in items]
     trials = _counted_trials(gate)
     outcomes = [comparisons.outcome_of(one, gate) for one in trials if not _has_failed(one)]
     about = f"{outcomes.count('held')} of {count(len(trials), 'trial')} held"
     about += ", but with damage" * any(one.get("damaged") for one in trials)
+    inconclusive = sum(one["verdict"] == "inconclusive" and not one.get("left_unwell") for one in trials)
+    if 0 < inconclusive < len(trials):
+        about += f", {inconclusive} inconclusive"
     if one_way := outcomes.count(comparisons.NO_WAY_BACK):
         about += f", {count(one_way, 'rollback')} failed"
     about += "".join(f", {name}={value}" for name, value in gate.get("parameters", {}).items())
@@ -119,7 +124,7 @@ def _lacks_checks(gate: Record) -> bool:
     return gate["answer"] == "cannot tell" and any(one["rule"] == "checks" for one in gate.get("rules", ()))
 
 
-def _with_versions(items: list[Item], gate: Record) -> list[Item]:
+def _with_versions(items: list[Item], gate: Record, folder: Path | None) -> list[Item]:
     """Begin with what decided, and list the scenarios that passed in place of the rules that did."""
     items = [replace(item, source="") for item in items]  # the gate has rewritten and joined the files
     compared = [*comparisons.other_items(gate)]
@@ -127,7 +132,7 @@ def _with_versions(items: list[Item], gate: Record) -> list[Item]:
     if gate["answer"] == "launch":  # its reasons repeat the comparison
         shown = {item.text for item in compared}
         return [*passed, *(item for item in items if item.mark is not Mark.PASSED and item.text not in shown)]
-    findings = comparisons.finding_items(gate)
+    findings = comparisons.finding_items(gate, partial(_report, folder))
     refusals = [item for item in (*items, *findings) if item.mark is Mark.FAILED]
     others = [item for item in (*findings, *items) if item.mark not in (Mark.FAILED, Mark.PASSED)]
     if gate["answer"] == "do not launch":  # a defect from before the faults may be the cause
@@ -156,6 +161,10 @@ def trial_items(trial: Record, folder: Path | None, previous: Path | None = None
 
 def _run_folder(trial: Record, folder: Path | None) -> Path | None:
     return folder / "trials" / trial["run"] if folder and trial["run"] else None
+
+
+def _report(folder: Path | None, run: str) -> str:
+    return f"trials/{run}/{FILE}" if folder and run and (folder / "trials" / run).is_dir() else ""
 
 
 def _stored_verdict(trial: Record, folder: Path | None) -> Record | None:
@@ -199,8 +208,7 @@ def _failures(gate: Record, folder: Path | None) -> Iterator[Item]:
         ]
         yield from items[:-1]
         same = [Detail("same in", [abbreviate([*map(trial_name, others)], 6)])] if others else []
-        run = _run_folder(first, folder)
-        report = f"trials/{run.name}/{FILE}" if run and run.is_dir() else ""
+        report = _report(folder, first["run"])
         yield from (replace(last, details=[*last.details, *same], report=report) for last in items[-1:])
 
 

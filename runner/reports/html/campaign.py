@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import os
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -28,6 +29,8 @@ from runner.reports.quantities import Metric, select
 
 _TONES = {"launch": "held", "do not launch": "violated", "cannot tell": "inconclusive"}
 _STATUS_ORDER = ("different", "suspected", "accepted", "same", "listed", "not compared")
+_ON_PREVIOUS = re.compile(r"\d+-\d+-(.+)-previous(?:-\d+)?")
+"""The folder of a scenario's repeat on the previous version."""
 Times = dict[tuple[float, str], list[str]]
 
 
@@ -90,7 +93,9 @@ def _gate_trial_rows(gate: Mapping[str, Any], folder: Path | None) -> Iterator[d
         if run.name not in names:
             verdict = {"verdict": "inconclusive", "reasons": [], "seed": "", **(read_verdict(run) or {})}
             row = {**verdict, "took_s": verdict.get("duration_s")}
-            yield _trial_row(row, f"{run.name} · not counted", f"trials/{run.name}")
+            repeat = _ON_PREVIOUS.fullmatch(run.name) if "candidate" in gate else None
+            name = f"{repeat[1]} · repeat on the previous version" if repeat else f"{run.name} · not counted"
+            yield _trial_row(row, name, f"trials/{run.name}")
 
 
 def _with_links(digest: Digest, gate: Mapping[str, Any]) -> Digest:
@@ -215,8 +220,9 @@ def _add_recovery(times: Times, seconds: float | None, within_s: float | None, l
 
 
 def _trial_label(name: str, detail: str, trial: Mapping[str, Any]) -> str:
-    """Join a trial's name and detail, and mark a control trial as ``undisturbed``."""
-    return " · ".join(filter(None, (name, detail, "undisturbed" if trial["undisturbed"] else "")))
+    """Join a trial's name and detail, and mark a control trial or a repeat."""
+    marks = (mark for mark in ("undisturbed", "repeat") if trial.get(mark))
+    return " · ".join(filter(None, (name, detail, *marks)))
 
 
 def _trial_row(trial: Mapping[str, Any], name: str, folder: str) -> dict[str, Any]:

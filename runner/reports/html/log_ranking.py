@@ -20,7 +20,6 @@ from faults.agent.logs.usage_text import are_usage
 from faults.agent.workload.outcomes import reason_template
 from runner.records.log_templates import log_template
 from runner.reports.html import log_text
-from runner.reports.html.log_clock import TICK_S
 from runner.reports.html.log_context import LogContext
 from runner.reports.html.log_text import CRASH, ERROR, INFO
 
@@ -115,10 +114,10 @@ class Contrast:
         return self.focus.nodes or frozenset(self.names)
 
     def is_in_stop(self, line: Line) -> bool:
-        """Return whether a line belongs to the teardown, or to an orderly stop that is not the failure."""
+        """Return whether a line belongs to the teardown, or to a stop that did not hang at the failure."""
         t, at = self.zero + line.t, self.zero + self.focus.at_s
         stop = self.context.stop_at(line.node, t)
-        is_failure = stop and line.node in self.focus.nodes and stop.began <= at <= stop.end + TICK_S
+        is_failure = stop and line.node in self.focus.nodes and stop.began <= at and stop.end == inf
         return t > self.context.end or bool(stop and not is_failure)
 
 

@@ -41,6 +41,12 @@ class Repeats:
         return self.failure if self.failure.has_previous_failed else next(iter(self._compared("same")), None)
 
     @property
+    def example(self) -> Result | None:
+        """The run on the previous version that best shows the ``novelty``."""
+        runs = (*self._compared("different"), *self._compared("passed"), *self.previous)
+        return self.shared or next(iter(runs), None)
+
+    @property
     def previous_failed(self) -> int:
         """The number of runs in which the previous version failed in any way."""
         return len(self._compared("same", "different"))
@@ -188,7 +194,7 @@ def to_json(gate: Gate, results: Sequence[Result], on_previous: Sequence[Result]
         {
             "scenario": one.failure.trial.series,
             "failure": one.novelty,
-            "run": next((run.run for run in (one.shared, *one.previous) if run), ""),
+            "run": one.example.run if one.example else "",
             **one.counts,
         }
         for one in failures

@@ -12,6 +12,7 @@ from runner.campaigns.gate.decision import decide
 from runner.campaigns.model import Candidate, Recovery
 from runner.records.blind_spots import Incident
 from runner.reports.digest.gate import gate_digest
+from runner.reports.html.campaign import render_gate_report
 from tests.runner.campaigns.builders import gate, results
 
 GATE = gate("a", format=2, candidate=Candidate({"nodes": "new"}, "old", ["n1"]))
@@ -53,6 +54,23 @@ def repeated(candidate, previous, *, own=GATE, left_s=300.0, **symptoms):
 def test_only_three_runs_of_each_version_make_a_failure_new(candidate, previous, failure, counts):
     (row,) = repeated(candidate, previous)["regressions"]
     assert (row["failure"], (*row["candidate"].values(), *row["previous"].values())) == (failure, counts)
+
+
+def test_the_named_repeat_is_the_one_that_failed():
+    other = replace(run("-", {"failures": frozenset({("serves", "split", "")})}), run="failed")
+    (row,) = to_json(GATE, [run("-", {})], [run("+", {}), other])["regressions"]
+    assert (row["failure"], row["run"]) == ("different", "failed")
+
+
+def test_the_page_accounts_for_the_repeats(tmp_path):
+    data = repeated("--", "+++")
+    data["trials"].append({**data["trials"][0], "number": 9, "verdict": "inconclusive"})
+    (previous := tmp_path / "trials/20270101-120000-a-previous").mkdir(parents=True)
+    (previous / "journal.jsonl").touch()
+    page = render_gate_report(data, tmp_path)
+    for text in ("0 of 4 trials held, 1 inconclusive", "the 2 repeats", "a · repeat on the previous version"):
+        assert text in page
+    assert "nothing was compared" not in page
 
 
 def test_without_time_there_is_one_repeat_which_does_not_make_a_failure_new():

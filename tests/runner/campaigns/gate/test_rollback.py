@@ -6,9 +6,11 @@ from types import SimpleNamespace
 import pytest
 
 from runner.api.output import trial_reporter
+from runner.campaigns.gate.commands import GateCommands
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.model import GateTrial, Result, Series
+from runner.campaigns.trials.rollbacks import shortened
 from runner.judge.comparison.rollback import changed_answers
 from runner.judge.comparison.trial import ComparedTrial
 from runner.records.comparison import ROLLBACK, Change, Examined, TrialComparison
@@ -16,7 +18,7 @@ from runner.records.difference_waivers import DifferenceWaiver
 from runner.reports.digest.candidate import untried_items
 from runner.reports.digest.comparisons import NO_WAY_BACK, failed_rollbacks
 from runner.reports.digest.gate import gate_digest
-from runner.reports.gate import series_table
+from runner.reports.gate import rules, series_table
 from runner.reports.html.campaign import render_gate_report
 from tests.builders.read_calls import NOT_FOUND, CallTrial
 from tests.runner.campaigns.builders import gate
@@ -57,6 +59,23 @@ def test_a_failed_rollback_is_not_printed_as_held(changes, held, capsys):
         assert (NO_WAY_BACK in text) != held
     for text in (data["reasons"][0], gate_digest(data).about, series_table(data)[1][1]):
         assert text.startswith(f"{held} of 1")
+
+
+def test_a_failed_rollback_is_explained_and_can_be_investigated(tmp_path):
+    results = [replace(one, exit_code=1, seed=7) for one in rolled_back(FAILURE)]
+    (tmp_path / "trials/back-1").mkdir(parents=True)
+    items = gate_digest(data := data_of(results, ONLY_ROLLBACK), tmp_path).items
+    assert items[0].report == "trials/back-1/report.html"
+    evidence = {rule: text for rule, _, text in rules(data)}
+    assert all("'differences'" in evidence[rule] for rule in ("held", "no damage"))
+    assert "nothing was compared" not in str([items, evidence])
+    commands = GateCommands(ONLY_ROLLBACK, tmp_path).to_investigate(decide(ONLY_ROLLBACK, results), results)
+    assert "back-1/scenario.yaml --seed 7" in commands["keep"]
+
+
+def test_a_long_failure_keeps_the_whole_last_line_of_its_first_node():
+    crash = "exited; its log ends: " + "word; " * 45 + "cause"
+    assert shortened(f"n1 {crash}; n2 {crash}", ["n1", "n2"]) == f"n1 {crash} …"
 
 
 def test_a_launch_says_how_long_its_longest_trial_lasted():

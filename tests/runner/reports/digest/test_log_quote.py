@@ -88,6 +88,11 @@ def test_a_more_severe_line_without_contrast_is_no_lead(tmp_path, lines, events)
     assert log_quotes(VERDICT, folder) == ["n2: WARN the journal has a gap"]
 
 
+def test_an_orderly_stop_gives_no_lead_even_if_it_spans_the_failure(tmp_path):
+    stop = [{**STOP[0], "t": 29}, {**STOP[1], "t": 31}]
+    assert len(log_quotes(VERDICT, stored(tmp_path, [CAUSE, (29.5, "n2", NOISE)], *stop))) == 1
+
+
 def test_a_line_of_the_previous_version_is_no_lead_unless_that_failed_too(tmp_path):
     lines = [CAUSE, (22, "n2", NOISE)]
     folder, _ = stored(tmp_path / "trials/new", lines), stored(tmp_path / "trials/old", lines[1:])
