@@ -576,9 +576,6 @@ class LiveRun:
         self._keep_faults_on_time()
         self._periods.advance(self.scheduler.plan)
         is_watching = self._watch_period.goes_on(self.scheduler.plan)
-        if is_watching and (obstacle := self._watch_period.obstacle(self.record)):
-            self.end("abort", obstacle)
-            return
         closes_s = None if is_watching or self._periods.are_pending else self._last_window_closes_s()
         now = self.clock.now()
         restart_delay_s = self.watch.longest_stop_s(now) + self.agent_events.restart_delay_s(now)

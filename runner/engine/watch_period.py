@@ -2,22 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from math import inf
 
 from runner.engine.clock import RunClock
 from runner.engine.end_time import closes_at
 from runner.engine.watch_flags import Flag, WatchFlags
 from runner.judge.excuses.host_stalls import NEIGHBOUR
-from runner.judge.judge import judge
 from runner.judge.live.live_judge import LiveJudge
-from runner.judge.verdict.outcome import unproved_reason
 from runner.plan.model import Plan
 from runner.records.events.base import since
 from runner.records.events.evidence import HostStallEvent
 from runner.records.events.run import ProgressEvent
 from runner.records.events.writing import Write, emit
-from runner.state.occurrences import Event
 
 NOTICE_S = 60.0
 OVERLOAD_REPORT_S = 1.0
@@ -28,14 +24,13 @@ class WatchPeriod:
     """Does nothing without ``watch``. ``length_s`` and ``flags`` are those of ``RunOptions``."""
 
     def __init__(
-        self, clock: RunClock, watch: LiveJudge, write: Write, length_s: float | None, flags: int | None
+        self, clock: RunClock, judge: LiveJudge, write: Write, length_s: float | None, flags: int | None
     ) -> None:
-        self._clock, self._judge, self._write, self._length_s = clock, watch, write, length_s
+        self._clock, self._judge, self._write, self._length_s = clock, judge, write, length_s
         self._flags = None if flags is None else WatchFlags(flags)
         self._overloaded_since = inf
         """The start of the part of a neighbour's overload that is not yet in the journal."""
         self._noticed_at = -inf
-        self._has_judged = False
 
     def goes_on(self, plan: Plan) -> bool:
         """Return whether the run must continue. Call this at every tick of the timeline."""
@@ -58,18 +53,6 @@ class WatchPeriod:
             text = f"watching until {length_s:.0f} s have passed" + ", and the gate has ended" * is_held
             emit(self._write, ProgressEvent, text=text, awaited=text)
         return is_held or left_s > 0 or self._overloaded_since < inf or not check.is_decided
-
-    def obstacle(self, events: Iterable[Event]) -> str:
-        """Return why a gate's trial cannot hold any more, so that the gate can replace it at once.
-
-        The journal is judged once, when the faults and their deadlines have passed.
-        """
-        if self._has_judged or not (self._flags and self._flags[Flag.IS_WATCHING]):
-            return ""
-        self._has_judged = True
-        verdict = judge(self._judge.scenario, events, stages=False)
-        missed = (unproved_reason(fault) for fault in verdict.faults if fault.effective is not True)
-        return "" if verdict.verdict == "violated" else next(missed, "")
 
     def _follow_overload(self, now: float) -> None:
         is_overloaded = self._flags is not None and self._flags[Flag.HOST_IS_OVERLOADED]

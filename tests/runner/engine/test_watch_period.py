@@ -8,7 +8,7 @@ import pytest
 from runner.engine.watch_flags import Flag, WatchFlags
 from runner.judge.judge import judge
 from runner.scenario.standard.watch import WATCH
-from tests.builders.simulated_engine import Hosts, simulated_run
+from tests.builders.simulated_engine import simulated_run
 from tests.ci.marks import full
 
 pytestmark = pytest.mark.long
@@ -72,11 +72,3 @@ def test_an_overload_excuses_only_the_halt_that_ends_with_it(monkeypatch, tmp_pa
     changes = [(40, Flag.HOST_IS_OVERLOADED, True), (70, Flag.HOST_IS_OVERLOADED, False)]
     _, verdict = finished(monkeypatch, tmp_path, halt=(42, resumes_at), changes=changes)
     assert verdict.verdict == expected
-
-
-def test_a_gate_s_trial_does_not_watch_after_a_fault_without_an_effect(monkeypatch, tmp_path):
-    changes = [(0, Flag.GATE_GOES_ON, True), (200, Flag.GATE_GOES_ON, False)]
-    monkeypatch.setattr(Hosts, "state", property(lambda hosts: {}, lambda hosts, state: None), raising=False)
-    run, verdict = finished(monkeypatch, tmp_path, changes=changes)
-    assert (verdict.verdict, "fault" in verdict.gaps) == ("inconclusive", True)
-    assert run.when("heal")[0] - run.clock.zero < 30
