@@ -49,7 +49,7 @@ def events(seconds: int) -> Iterator[dict[str, Any]]:
     for second in range(1, seconds + 1):
         streams_data = {}
         for name in NAMES:
-            ms = [round(lognormal(1, 0.5), 1) for _ in range(PER)]
+            ms = [round(lognormal(1, 0.5), 3) for _ in range(PER)]
             streams_data[name] = {
                 "sent": second * PER,
                 "acked": f"{(second - 1) * PER}-{second * PER - 1}",

@@ -134,13 +134,12 @@ class Stream:
         self._reported = self.sent
         # A latency is measured from the request's scheduled time, which is ``first + number * interval``.
         first_at, interval_s = self.first, self._interval_s
-        latencies_ms = [
-            round((acked_at - first_at - number * interval_s) * 1000, 1) for number, acked_at in acked
-        ]
+        latencies_ms = ((acked_at - first_at - number * interval_s) * 1000 for number, acked_at in acked)
         return {
             "sent": self.sent,
             ACKED: number_ranges.format_ranges([number for number, _ in acked]),
-            "ms": latencies_ms,
+            # Four digits are all that the event loop's timing supports, and keep the journal small.
+            "ms": [round(ms, 3 if ms < 10 else 2 if ms < 100 else 1) for ms in latencies_ms],
             **{kind: _as_ranges(numbers_by_reason) for kind, numbers_by_reason in failures.items()},
             **({"causes": causes} if failures else {}),
         }
