@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Any
 
 from runner.api.errors import MissingExtraError
@@ -22,6 +23,13 @@ _MAX_EXACT_FLOAT = 2**53
 def frame(columns: Sequence[str], rows: Sequence[Sequence[Any]], dtypes: Mapping[str, str]) -> pd.DataFrame:
     """Build a frame. ``dtypes`` covers the columns whose type cannot be inferred if they are empty."""
     return pd.DataFrame(list(rows), columns=list(columns)).astype(dict(dtypes))
+
+
+def timestamps(origin: datetime | None, seconds: Any) -> Any:
+    """Return the time that is ``seconds`` after ``origin``, for a number or for many."""
+    return pd.DatetimeIndex([origin], tz="UTC")[0] + pd.to_timedelta(
+        np.round(np.multiply(seconds, 1e6)), unit="us"
+    )
 
 
 def fact_frame(table: FactTable) -> pd.DataFrame:

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -13,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from runner.api.errors import InputError
 from runner.api.figure import Figure
 from runner.api.stored_run import Run
+from runner.api.study import QuantityArgument, Study, as_input_error
 from runner.campaigns.gate import state
 from runner.campaigns.gate.decision import Decision, GateOutcome
 from runner.campaigns.gate.folder import GateFolderError
@@ -22,7 +22,7 @@ from runner.reports.csv_table import BOUNDS, EXPECTATION, tidy_table
 from runner.reports.formatting import clean, count
 from runner.reports.plot import plot, plot_caption
 from runner.reports.plot_cdf import cdf_caption, plot_cdf
-from runner.reports.quantities import Metric, QuantityError, estimates, select
+from runner.reports.quantities import Metric, estimates, select
 from runner.reports.quantity_table import STATISTICS, group_table, trial_table
 
 if TYPE_CHECKING:
@@ -117,75 +117,82 @@ class Campaign:
         empty_columns = [column for column in (*EXPECTATION, *BOUNDS) if column != "sampled_s"]
         return frame(*tidy_table(trials), {}).drop(columns=empty_columns)
 
-    def table(self, *quantities: str) -> pd.DataFrame:
-        """Return the median and its confidence interval, with one row per quantity and combination.
+    def table(self, *quantities: QuantityArgument, statistic: str = "median") -> pd.DataFrame:
+        """Return a statistic and its confidence interval, with one row per quantity and combination.
 
-        Name quantities like ``"delivery"`` or ``"latency:after"``; the default is the main ones that were
-        measured. Raises InputError.
+        Name quantities like ``"delivery"`` or ``"latency:after"``, or pass a function of a ``Run``; the
+        default is the main ones that were measured. ``statistic`` is ``median``, ``mean`` or a percentile
+        such as ``p90``. Raises InputError.
 
         - ``trials`` counts the trials that gave a value, censored or not. ``unmeasured`` counts the other
           conclusive trials, and ``inconclusive`` the rest. The terminal shows ``4 of 5 +2`` for 4, 1 and 2.
-        - ``median``, ``low`` and ``high`` are the median and its interval, which includes the uncertainty
-          of each value.
+        - ``estimate`` is the value of ``statistic``. ``low`` and ``high`` are its interval, which includes
+          the uncertainty of each value, and is missing with too few trials. ``median`` is always the median.
         - A repeated step has a row for each occurrence, and one that pools them under the expectation's name.
-        - ``confidence`` is the interval's actual level: at least 95% from six trials on. Fewer trials give
-          their range, which has 93.75% for five and 75% for three.
-        - ``worst`` is the worst trial, which shows a rare loss that the median hides.
-        - ``censored`` counts the trials without an observed value. They rank above all others, so a statistic
+        - ``confidence`` is the interval's level: 0 without one, or else at least 95%. Only the median of
+          fewer than six trials can have less: their range has 93.75% for five and 75% for three.
+        - ``worst`` is the worst value, which shows a rare loss that the median hides.
+        - ``censored`` counts the values that were not observed. They rank above all others, so a statistic
           can itself be censored. It is then infinite here, null in JSON, and ``over 15`` or
           ``censored`` in printed tables. Earlier versions did not record censored outages and latencies.
         """
         from runner.api.frames import frame
 
-        groups = self._summary["groups"]
-        with _as_input_error():
-            table = group_table(groups, select(groups, quantities, each=True))
+        summary, names = self._study(quantities, statistic)
+        with as_input_error():
+            table = group_table(summary["groups"], select(summary["groups"], names, each=True))
         return frame(*table, dict.fromkeys(STATISTICS, "float"))
 
-    def measurements(self, *quantities: str) -> pd.DataFrame:
+    def measurements(self, *quantities: QuantityArgument, statistic: str = "median") -> pd.DataFrame:
         """Return one row per trial and quantity (default: all, in every phase). Raises InputError.
 
         A ``censored`` recovery or outage has no ``value``, but is known to exceed its ``limit``. The true
-        value lies between ``low`` and ``high``.
+        value lies between ``low`` and ``high``. Each occurrence of a repeated step has its own row. Other
+        values that share a trial, such as latencies, are reduced to their ``statistic``.
         """
         from runner.api.frames import frame
 
-        groups = self._summary["groups"]
+        summary, names = self._study(quantities, statistic)
+        groups = summary["groups"]
         metrics: list[Metric] = list(dict.fromkeys(m for group in groups for m in estimates(group)))
-        with _as_input_error():
-            table = trial_table(
-                self._summary["trials"], select(groups, quantities, each=True) if quantities else metrics
-            )
+        with as_input_error():
+            table = trial_table(summary["trials"], select(groups, names, each=True) if names else metrics)
         return frame(
             *table, {"censored": "boolean", **dict.fromkeys(("value", "limit", "low", "high"), "float")}
         )
 
-    def plot(self, *quantities: str, caption: bool = True) -> Figure:
+    def plot(self, *quantities: QuantityArgument, statistic: str = "median", caption: bool = True) -> Figure:
         """Plot quantities against the swept parameters. Raises InputError.
 
         The parameter with the most values is on the x-axis, a second one defines the series, and any others
-        define panels. Each median is shown with its confidence interval and its trials. Censored trials
+        define panels. Each estimate is shown with its confidence interval and its trials. Censored trials
         appear as an open triangle at the top. The pass rate is added if a trial was violated.
 
         With ``caption=False``, the caption is only in ``Figure.caption``, for a paper to typeset.
         """
-        with _as_input_error():
-            svg = plot(self._summary, quantities=quantities, caption=caption)
-            return Figure(svg, plot_caption(self._summary, quantities=quantities))
+        summary, names = self._study(quantities, statistic)
+        with as_input_error():
+            return Figure(
+                plot(summary, quantities=names, caption=caption), plot_caption(summary, quantities=names)
+            )
 
-    def cdf(self, *quantities: str, caption: bool = True) -> Figure:
-        """Plot cumulative distributions, with one curve per combination of parameters. Raises InputError."""
-        with _as_input_error():
-            svg = plot_cdf(self._summary, quantities=quantities, caption=caption)
-            return Figure(svg, cdf_caption(self._summary, quantities=quantities))
+    def cdf(self, *quantities: QuantityArgument, statistic: str = "median", caption: bool = True) -> Figure:
+        """Plot cumulative distributions, with one curve per combination of parameters. Raises InputError.
 
+        With any ``statistic`` but the median, ``latency`` is that of each request instead of each trial.
+        """
+        summary, names = self._study(quantities, statistic)
+        with as_input_error():
+            return Figure(
+                plot_cdf(summary, quantities=names, caption=caption), cdf_caption(summary, quantities=names)
+            )
 
-@contextmanager
-def _as_input_error() -> Iterator[None]:
-    try:
-        yield
-    except QuantityError as error:
-        raise InputError(str(error)) from None
+    def _study(
+        self, quantities: Sequence[QuantityArgument], statistic: str
+    ) -> tuple[Mapping[str, Any], list[str]]:
+        study = Study(quantities, statistic)
+        _ = self._summary  # issues the warnings
+        return study.summarize(self._found_runs), study.names
 
 
 class Gate(Campaign):

@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from datetime import datetime, timedelta
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from runner.api.errors import InputError, error_of
-from runner.api.loading import find_run
-from runner.judge.judge import gc_disabled, index_of, judge
+from runner.api.loading import find_run, wall_seconds
+from runner.judge.judge import gc_disabled, judge
 from runner.records import exit_codes
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
@@ -39,6 +40,8 @@ def open_run(folder: str | os.PathLike[str]) -> Run:
 class Run:
     """A run directory. Times are seconds since the steady state. Unreadable data raises InputError.
 
+    Each table also has them as ``wall_time``.
+
     It is true only if the run held. Its verdict is the stored one; ``seatrial judge`` recomputes it.
     """
 
@@ -64,7 +67,7 @@ class Run:
             except VerdictError as error:
                 raise InputError(str(error), folder=self.folder) from None
         scenario = _scenario(self.folder)
-        with _journal(self.folder) as journal:
+        with open_journal(self.folder) as journal:
             return judge(scenario, journal)
 
     @property
@@ -93,21 +96,62 @@ class Run:
         """
         from runner.api.frames import fact_frame
 
-        return fact_frame(read_facts(self.folder, names, [nodes] if isinstance(nodes, str) else list(nodes)))
+        table = read_facts(self.folder, names, [nodes] if isinstance(nodes, str) else list(nodes))
+        return self._with_wall_time(fact_frame(table))
 
     def requests(self) -> pd.DataFrame:
         """Return one row per workload request.
 
         The columns are ``time_s`` (the scheduled time), ``workload``, ``node``, ``key``, ``outcome``
-        (``acknowledged``, ``refused`` or ``unknown``), ``latency_ms`` (precise to 4%) and ``lost``, which is
-        missing unless the final read-back decided it.
+        (``acknowledged``, ``refused`` or ``unknown``), ``latency_ms``, ``lost``, which is missing unless
+        the final read-back decided it, and ``phase`` (``before``, ``during`` or ``after`` the faults; missing
+        in the warm-up).
         """
         from runner.api.frames import frame
 
-        with _journal(self.folder) as journal:
-            index, _event_count = index_of(journal)
-            rows = requests.request_rows(index)
-        return frame(requests.COLUMNS, rows, {"time_s": "float", "latency_ms": "float", "lost": "boolean"})
+        with open_journal(self.folder) as journal:
+            rows = requests.request_rows(journal)
+        types = {"time_s": "float", "latency_ms": "float", "lost": "boolean"}
+        return self._with_wall_time(frame(requests.COLUMNS, rows, types))
+
+    def throughput(self, every: str | float = "1s") -> pd.DataFrame:
+        """Return one row per workload and interval of ``every``, a duration or seconds, while it was sending.
+
+        The columns are ``time_s`` (the interval's start), ``workload``, ``sent_per_s`` and
+        ``acknowledged_per_s``. An acknowledgement counts when it arrived.
+        """
+        from runner.api.frames import frame
+
+        every_s = wall_seconds("every", every if isinstance(every, str) else f"{every:f}s")
+        if every_s < 0.001:
+            raise InputError(f"every: '{every}' is too short: use at least 1ms")
+        with open_journal(self.folder) as journal:
+            rows = requests.throughput_rows(journal, every_s)
+        types = dict.fromkeys(("time_s", "sent_per_s", "acknowledged_per_s"), "float")
+        return self._with_wall_time(frame(requests.THROUGHPUT_COLUMNS, rows, types))
+
+    def wall_time(self, time_s: Any) -> Any:
+        """Convert seconds since the steady state, or a Series of them, to the runner's time in UTC."""
+        from runner.api.frames import timestamps
+
+        return timestamps(self._steady_at, time_s)
+
+    @cached_property
+    def _steady_at(self) -> datetime | None:
+        began, zero = None, 0.0
+        with open_journal(self.folder) as journal:
+            for event in journal.events(brief=lambda: True):
+                if began is None and event.get("wall"):
+                    began = datetime.fromisoformat(event["wall"]) - timedelta(seconds=event["t"])
+                if event["event"] == "steady":
+                    zero = event["zero"]
+                    break
+            return began and began + timedelta(seconds=zero)
+
+    def _with_wall_time(self, table: pd.DataFrame) -> pd.DataFrame:
+        if "wall_time" not in table:  # a fact may have that name
+            table["wall_time"] = self.wall_time(table["time_s"])
+        return table
 
     def deliveries(self) -> pd.DataFrame:
         """Return one row per message of a ``propagates`` pattern and node that had to receive it.
@@ -123,10 +167,11 @@ class Run:
         from runner.api.frames import frame
 
         scenario = _scenario(self.folder)
-        with _journal(self.folder) as journal:
+        with open_journal(self.folder) as journal:
             rows = deliveries.delivery_rows(scenario, journal)
         numbers = dict.fromkeys(("time_s", "delay_ms", "observed_ms"), "float")
-        return frame(deliveries.COLUMNS, rows, {**numbers, "delivered": "bool", "timestamped": "boolean"})
+        types = {**numbers, "delivered": "bool", "timestamped": "boolean"}
+        return self._with_wall_time(frame(deliveries.COLUMNS, rows, types))
 
     def graph(self, at: str | float | None = None, *, kind: str = "overlay") -> nx.Graph[str]:
         """Return the peer graph of the last sample up to a time (default: as last observed).
@@ -138,13 +183,13 @@ class Run:
         """
         from runner.tables.graphs import graph_at
 
-        with _journal(self.folder) as journal:
+        with open_journal(self.folder) as journal:
             return graph_at(journal, at, kind)
 
 
 def read_facts(folder: Path, facts: Sequence[str], nodes: Sequence[str]) -> FactTable:
     """Tabulate a run's facts. Raises InputError."""
-    with _journal(folder) as journal:
+    with open_journal(folder) as journal:
         return fact_table(journal, facts, nodes, lambda: _scenario(folder))
 
 
@@ -156,7 +201,7 @@ def _scenario(folder: Path) -> Scenario:
 
 
 @contextmanager
-def _journal(folder: Path) -> Iterator[Reader]:
+def open_journal(folder: Path) -> Iterator[Reader]:
     """Open a run's journal, and turn the errors of reading it into InputError."""
     journal = Reader(RunDirectory(folder).journal)
     try:

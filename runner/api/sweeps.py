@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Unpack
@@ -13,12 +13,14 @@ from runner.api import arguments, html_reports, loading, output
 from runner.api.arguments import Assignments, File
 from runner.api.campaign_session import CampaignOptions, CampaignResult, Session, parse_budget
 from runner.api.errors import InputError
+from runner.api.study import QuantityArgument, Study
 from runner.campaigns.gate.chart_pins import ChartPins
 from runner.campaigns.gate.gate_file import scenario_of, shared_network
 from runner.campaigns.gate.tally import short_list
 from runner.campaigns.model import Gate, Result
 from runner.campaigns.scheduler import TIME_LIMIT_REACHED, CampaignScheduler
 from runner.campaigns.sweeps import sweep_setup
+from runner.campaigns.sweeps.run_discovery import find
 from runner.campaigns.sweeps.sweep import Sweep, SweepFolder
 from runner.limits import MAX_TRIALS
 from runner.networks import drivers
@@ -42,14 +44,17 @@ def sweep(
     overrides: Assignments = None,
     brief: bool = False,
     keep_failed: bool = False,
+    quantities: Sequence[QuantityArgument] = (),
+    statistic: str = "median",
     **options: Unpack[CampaignOptions],
 ) -> CampaignResult:
     """Run a scenario ``times`` (default: 5) with every combination of ``values``, or resume a sweep's folder.
 
-    ``values`` maps parameters to lists, and defaults to the scenario's ``sweep``. Raises InputError or
-    RunError. KeyboardInterrupt propagates after the heal.
+    ``values`` maps parameters to lists, and defaults to the scenario's ``sweep``. ``quantities`` and
+    ``statistic`` choose what the folder's plots and report show, as in ``Campaign.table``. Raises InputError
+    or RunError. KeyboardInterrupt propagates after the heal.
     """
-    session = Session(options)
+    session, study = Session(options), Study(quantities, statistic)
     path = arguments.path(scenario)
     times = arguments.integer("times", times, MAX_TRIALS)
     seed = arguments.integer("seed", seed)
@@ -93,8 +98,10 @@ def sweep(
         allow_exec=session.allow_exec,
         keep_failed=keep_failed,
         jobs=options.get("jobs"),
+        quantity=[one for one in quantities if isinstance(one, str)],
+        statistic=statistic != "median" and statistic,
     )
-    return session.finish(_complete(folder, scheduler, gate, resume))
+    return session.finish(_complete(folder, scheduler, gate, resume, study))
 
 
 def _new_sweep(
@@ -191,7 +198,9 @@ def outcome_of(scheduler: CampaignScheduler, gate: Gate) -> tuple[int, str]:
     return code, ended_by
 
 
-def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate, resume: str) -> CampaignResult:
+def _complete(
+    folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate, resume: str, study: Study
+) -> CampaignResult:
     """Write the sweep's state and reports, warn if it is incomplete, and return its result."""
     code, ended_by = outcome_of(scheduler, gate)
     path = folder.path
@@ -202,9 +211,16 @@ def _complete(folder: SweepFolder, scheduler: CampaignScheduler, gate: Gate, res
         code = exit_codes.worst([code, exit_codes.ABORTED])
         ended_by = ended_by or str(error)
     result = CampaignResult(path, code, ended_by)
+    try:
+        result.summary = study.summarize(find([path]))
+    except InputError as error:  # the trials must not be lost over it
+        result.exit_code = exit_codes.worst([code, exit_codes.INCONCLUSIVE])
+        retry = command("summary", path, quantity="NAME")
+        output.warn(f"{'; '.join(error.reasons)}; the trials are kept, so correct that and run: {retry}")
+    shown = result.summary.get("selected", ())
     output.write(path / "table.csv", csv_table.render_csv(result.summary))
-    output.write(path / "plot.svg", plot.plot(result.summary))
-    output.write(path / "cdf.svg", plot_cdf(result.summary))
+    output.write(path / "plot.svg", plot.plot(result.summary, quantities=shown))
+    output.write(path / "cdf.svg", plot_cdf(result.summary, quantities=shown))
     html_reports.write_summary(path, result.summary)
     if ended_by:
         remedy = "start a new sweep" if invalid else f"to resume: {resume}"

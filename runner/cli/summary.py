@@ -7,8 +7,8 @@ from typing import Annotated
 
 import typer
 
-from runner.cli.shared import console
-from runner.cli.shared.options import Csv, JsonFlag, Markdown, NoColor, Plot, replacing
+from runner.cli.shared import inputs
+from runner.cli.shared.options import Csv, JsonFlag, Markdown, NoColor, Plot, Quantities, Statistic, replacing
 from runner.cli.shared.summary_output import print_summary, write_summary_files
 from runner.records import exit_codes
 
@@ -16,7 +16,8 @@ EPILOG = (
     "\b\nExamples:\n"
     "  seatrial summary runs\n"
     "  seatrial summary runs/*-halves --csv halves.csv --plot halves.svg\n"
-    "  seatrial summary runs --quantity delivery --quantity latency_p99:after --plot loss.svg\n\n"
+    "  seatrial summary runs --quantity delivery --quantity latency_p99:after --plot loss.svg\n"
+    "  seatrial summary runs --quantity study.py:lag --statistic mean\n\n"
     "\b\nExit codes: 0 at least one run held or was violated, 2 no run can be read, or none measured\n"
     "a requested quantity, 3 every run was inconclusive.\n"
     "Damaged and unfinished runs are listed, and not counted."
@@ -42,18 +43,8 @@ def summary(
     markdown: Markdown = None,
     json: JsonFlag = False,
     no_color: NoColor = False,
-    quantity: Annotated[
-        list[str],
-        typer.Option(
-            "--quantity",
-            metavar="NAME[:PHASE]",
-            help="Show this quantity in the tables, plot and CSV file: recovery, delivery, propagation, "
-            "propagation_50, propagation_100, outage, latency, latency_p95, latency_p99, lost_writes, "
-            "or a measured fact such as cpu_time or memory. "
-            "PHASE is before, during or after. Repeatable. Default: the main quantities that were measured.",
-            show_default=False,
-        ),
-    ] = [],  # noqa: B006 - typer copies it
+    quantity: Quantities = [],  # noqa: B006 - typer copies it
+    statistic: Statistic = "median",
     cdf: Annotated[
         Path | None,
         typer.Option(
@@ -73,18 +64,15 @@ def summary(
     as a formula is prefixed with an apostrophe. --json has all quantities: 'quantities' in each group, and
     'measurements' in each trial.
     """
+    from runner.api.study import Study
     from runner.campaigns.sweeps.run_discovery import find
-    from runner.campaigns.sweeps.summary import summarize
-    from runner.reports.quantities import QuantityError
 
-    result = summarize(find(runs))
+    with inputs.exit_on_input_error():
+        study = Study([name for text in quantity for name in text.split(",")], statistic)
+        result = study.summarize(find(runs))
     conclusive = any(group["held"] or group["violated"] for group in result["groups"])
-    names = [name for text in quantity for name in text.split(",")] if conclusive else []
-    try:
-        write_summary_files(result, csv=csv, plot=plot, markdown=markdown, quantities=names, cdf=cdf)
-    except QuantityError as error:
-        console.fail(f"--quantity: {error}")
-    print_summary(result, json=json, color=not no_color, quantities=names)
+    write_summary_files(result, csv=csv, plot=plot, markdown=markdown, cdf=cdf)
+    print_summary(result, json=json, color=not no_color)
     if not result["groups"]:
         raise typer.Exit(exit_codes.BAD_INPUT)
     raise typer.Exit(exit_codes.HELD if conclusive else exit_codes.INCONCLUSIVE)

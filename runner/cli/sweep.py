@@ -23,9 +23,11 @@ from runner.cli.shared.options import (
     NoColor,
     Params,
     Plot,
+    Quantities,
     Quiet,
     Seed,
     Sets,
+    Statistic,
     parse_jobs,
 )
 from runner.cli.shared.summary_output import print_summary, write_summary_files
@@ -93,6 +95,8 @@ def sweep(
     brief: Annotated[
         bool, typer.Option("--brief", help="End each trial once all recovery expectations have held.")
     ] = False,
+    quantity: Quantities = [],  # noqa: B006
+    statistic: Statistic = "median",
     csv: Csv = None,
     plot: Plot = None,
     markdown: Markdown = None,
@@ -130,6 +134,8 @@ def sweep(
                 overrides=Pairs(sets),
                 brief=brief,
                 keep_failed=keep_failed,
+                quantities=[name for text in quantity for name in text.split(",")],
+                statistic=statistic,
                 network=network,
                 out=out,
                 jobs=parse_jobs(jobs),

@@ -62,6 +62,7 @@ def tidy_table(
     units = {"%": "percent"}
     for metric in metrics:
         unit = units.get(metric.quantity.unit, metric.quantity.unit)
+        unit = "" if metric.name.endswith(f"_{unit}") else unit  # as a user's own quantity may
         heading.append("_".join(filter(None, (metric.name, metric.of, metric.phase, unit))))
     return heading, list(_rows(trials, parameter_rows, metrics))
 

@@ -18,11 +18,11 @@ def are_apart(intervals: Iterable[Interval]) -> bool:
 
 
 def interval_of(group: Group, metric: Metric | None) -> Interval | None:
-    """Return the interval of a metric's median, or else of the pass rate. A single value has none."""
+    """Return the interval of a metric's estimate, or else of the pass rate. Too few trials give none."""
     if metric is None:
         return group["holds"]["low"], group["holds"]["high"]
     estimate = estimates(group).get(metric)
-    return (estimate["low"], estimate["high"]) if estimate and len(estimate["each"]) > 1 else None
+    return (estimate["low"], estimate["high"]) if estimate and estimate["confidence"] else None
 
 
 def lacks_effect(groups: Sequence[Group], parameter: str, metric: Metric | None) -> bool:

@@ -17,6 +17,7 @@ from runner.reports.parameter_values import Factor, factor, varied_factors
 from runner.reports.plot_axes import XAxis, x_axis
 from runner.reports.plot_panel import CHAR_WIDTH, LEFT, MAX_SERIES, RIGHT, Cell, Drawing, Panel, Row, draw
 from runner.reports.quantities import (
+    MEDIAN,
     Estimate,
     Metric,
     estimates,
@@ -24,6 +25,7 @@ from runner.reports.quantities import (
     precision_notes,
     recovery_notes,
     select,
+    statistic_of,
 )
 from runner.reports.svg_canvas import escape_svg
 from runner.reports.trials_table import label
@@ -52,9 +54,9 @@ def plot(summary: Mapping[str, Any], *, quantities: Sequence[str] = (), caption:
     return _document(_layout(summary, quantities), text, _scenario_names(summary))
 
 
-def plot_rows(summary: Mapping[str, Any]) -> list[str]:
-    """Render each row of the default plot as a document of its own, without the caption."""
-    figure = _layout(summary, quantities=())
+def plot_rows(summary: Mapping[str, Any], quantities: Sequence[str] = ()) -> list[str]:
+    """Render each row of the plot as a document of its own, without the caption."""
+    figure = _layout(summary, quantities)
     return [_document(replace(figure, rows=[row]), caption="", name=row.measured) for row in figure.rows]
 
 
@@ -109,7 +111,7 @@ def _side_by_side(groups: Sequence[Group], metrics: Sequence[Metric]) -> _Figure
             for group, metric, estimate in measured
         ]
         # The categories name each metric's subject (``of``), so the row's title omits it.
-        title = Metric(name, of="", phase=phase).title(among=())
+        title = Metric(name, of="", phase=phase).title((), statistic_of(groups))
         panel = Panel(title="", series=[(0, cells)])  # a single series, in the first style
         rows.append(_row(title, matching[0], [estimate for _, _, estimate in measured], [panel]))
     # A cell is one plotted estimate, and ``at`` is its category.
@@ -149,7 +151,7 @@ def _over_parameter(groups: Sequence[Group], metrics: Sequence[Metric], *, has_p
             rows.append(Row("trials that held (%)", panels, top=100.0))
         else:
             measured = [estimate for group in groups if (estimate := estimates(group).get(metric))]
-            rows.append(_row(metric.title(metrics), metric, measured, panels))
+            rows.append(_row(metric.title(metrics, statistic_of(groups)), metric, measured, panels))
     names = [f"{series.name} = {text or '–'}" for text in series.texts] if series else []
     return _Figure(x_factor, rows, names)
 
@@ -212,14 +214,17 @@ def _cell(group: Group, metric: Metric | None, x_value: str) -> Cell | None:
 
 
 def _estimate_cell(estimate: Estimate, at: str) -> Cell:
-    """Convert an estimate to the plot's data at the x value ``at``: median, interval and trial values."""
+    """Convert an estimate to the plot's data at the x value ``at``."""
+    is_median = estimate["statistic"] == MEDIAN.name
     return Cell(
         at,
-        middle=estimate["median"],
+        middle=estimate["estimate"],
         low=estimate["low"],
         high=estimate["high"],
-        each=estimate["each"],
-        has_interval=len(estimate["each"]) > 1,
+        each=estimate["each" if is_median else "by_trial"],
+        has_interval=bool(estimate["confidence"]),
+        # The strip of censored values stands for their limit, which their mean need not exceed.
+        has_middle=estimate["estimate"] is not None or estimate["statistic"] != "mean",
     )
 
 
@@ -263,8 +268,11 @@ def _describe_marks(measured: Sequence[Estimate]) -> str:
     if not measured:
         return "Filled marks: percentage of trials that held"
     is_pooled = any(len(estimate["each"]) > estimate["trials"] for estimate in measured)
-    text = f"Rings: {'occurrences' if is_pooled else 'trials'}; filled marks: medians"
-    if confidences := [estimate["confidence"] for estimate in measured if len(estimate["each"]) > 1]:
+    if (statistic := measured[0]["statistic"]) == MEDIAN.name:
+        text = f"Rings: {'occurrences' if is_pooled else 'trials'}; filled marks: medians"
+    else:
+        text = f"Rings: each trial's {statistic}; filled marks: the {statistic} over all trials"
+    if confidences := [estimate["confidence"] for estimate in measured if estimate["confidence"]]:
         text += f" with confidence intervals (at least {percent(min(confidences))})"
     return text
 

@@ -46,7 +46,7 @@ class Scale:
                 for multiple in range(math.ceil(self.low / step), math.floor(self.high / step) + 1)
             ]
         # The factors keep a tick at either end in spite of floating-point errors.
-        return [tick for tick in candidates if self.low * 0.999 <= tick <= self.high * 1.001]
+        return [tick for tick in candidates if min(self.low, self.low * 0.999) <= tick <= self.high * 1.001]
 
 
 def y_axis(values: Sequence[float], bottom: float, top: float) -> Scale:
@@ -55,6 +55,8 @@ def y_axis(values: Sequence[float], bottom: float, top: float) -> Scale:
     high, low = max(values, default=1.0), min(values, default=0.0)
     if low > 0 and high / low >= LOG_RATIO_Y:
         return Scale(low / 1.2, high * 1.2, bottom, top, is_log=True)
+    if low < 0:
+        return Scale(low * 1.08, max(high, 0.0) * 1.08, bottom, top)
     return Scale(0.0, high * 1.08 or 1.0, bottom, top)
 
 

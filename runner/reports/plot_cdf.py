@@ -10,7 +10,7 @@ from runner.reports.formatting import truncate
 from runner.reports.parameter_values import varied_factors
 from runner.reports.plot_axes import Scale, y_axis
 from runner.reports.plot_panel import CHAR_WIDTH, COLOURS, DASHES, FAINT, LEFT, MAX_SERIES, RIGHT, Drawing
-from runner.reports.quantities import Estimate, estimates, select
+from runner.reports.quantities import MEDIAN, Estimate, estimates, select, statistic_of
 from runner.reports.trials_table import label
 
 
@@ -29,8 +29,11 @@ def plot_cdf(summary: Mapping[str, Any], *, quantities: Sequence[str] = (), capt
         ]
         values = [value for _, estimate in curves for value in estimate["each"] if value is not None]
         scale = y_axis(values, LEFT, plot.WIDTH - 2 * RIGHT)
+        statistic = statistic_of(groups)  # the curves show the values themselves
+        title = metric.title(metrics, statistic)
+        title = title if statistic == MEDIAN.name else title.removeprefix(f"{statistic} ")
         for first in range(0, len(curves), MAX_SERIES):  # more curves than styles need more panels
-            y = _panel(drawing, curves[first : first + MAX_SERIES], scale, metric.title(metrics), y)
+            y = _panel(drawing, curves[first : first + MAX_SERIES], scale, title, y)
     text = cdf_caption(summary, quantities=quantities) if caption else ""
     return plot.svg_document(drawing, "cumulative distribution", plot.WIDTH, y, text)
 
@@ -75,7 +78,9 @@ def _panel(
     for style, (_, estimate) in enumerate(curves):
         each = estimate["each"]
         values = sorted(value for value in each if value is not None)
-        steps = (f"H{x.at(value):.1f}V{y.at(100 * n / len(each)):.1f}" for n, value in enumerate(values, 1))
+        # Values at the same position share a step, which keeps the curve of a million requests small.
+        heights = {f"{x.at(value):.1f}": y.at(100 * n / len(each)) for n, value in enumerate(values, 1)}
+        steps = (f"H{position}V{height:.1f}" for position, height in heights.items())
         # Nothing is known beyond the limit of the censored values.
         known_until = max([estimate["limit"] or 0.0, x.low, *values]) if estimate["censored"] else x.high
         path = f"M{x.start:.1f} {y.start:.1f}{''.join(steps)}H{x.at(min(known_until, x.high)):.1f}"

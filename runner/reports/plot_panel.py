@@ -1,4 +1,4 @@
-"""Draws one plot panel: the axes and, per parameter value, trials, median and confidence interval.
+"""Draws one plot panel: the axes and, per parameter value, trials, estimate and confidence interval.
 
 Censored trials, such as those that never recovered, are an open triangle in a strip at the top. Series differ
 in marker shape and dash pattern, so the plot works in greyscale.
@@ -47,6 +47,12 @@ class Cell:
     high: float | None
     each: Sequence[float | None] = ()
     has_interval: bool = True
+    has_middle: bool = True
+
+    @property
+    def drawn(self) -> tuple[float | None, ...]:
+        """The values that need room on the y axis."""
+        return self.middle, *self.each, *((self.low, self.high) if self.has_interval else ())
 
 
 @dataclass(frozen=True)
@@ -78,17 +84,12 @@ class Row:
     def has_censored(self) -> bool:
         """Whether any trial in this row is censored."""
         cells = [cell for panel in self.panels for cell in panel.cells]
-        return any(value is None for point in cells for value in (point.middle, point.high, *point.each))
+        return any(value is None for point in cells for value in point.drawn)
 
     def uncensored(self) -> list[float]:
         """Return the plotted medians, confidence bounds and trial values, except the censored ones."""
         cells = [cell for panel in self.panels for cell in panel.cells]
-        return [
-            value
-            for cell in cells
-            for value in (cell.middle, cell.low, cell.high, *cell.each)
-            if value is not None
-        ]
+        return [value for cell in cells for value in cell.drawn if value is not None]
 
     def censored_label(self) -> str:
         """Return the label of the strip above the y scale, which shows the trials that have no value.
@@ -245,7 +246,7 @@ def _draw_series(
                 if end is not None:
                     drawing.line(x - 3, scale.at(end), x + 3, scale.at(end), colour, 'stroke-width="1.3"')
         # Mark the median (``middle``), except for a single censored trial, which has its triangle.
-        if cell.middle is not None or len(cell.each) != 1:
+        if cell.has_middle and (cell.middle is not None or len(cell.each) != 1):
             drawing.mark(x, height(cell.middle), style)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
@@ -18,12 +19,33 @@ Estimate = Mapping[str, Any]
 
 
 class QuantityError(ValueError):
-    """A requested quantity does not exist, or no conclusive trial measured it."""
+    """A requested quantity or statistic does not exist, or no conclusive trial measured it."""
+
+
+class Statistic(NamedTuple):
+    """The quantile at the fraction ``share``, or else the mean."""
+
+    name: str
+    share: float | None
+
+    @classmethod
+    def parse(cls, text: object) -> Statistic:
+        """Parse ``median``, ``mean`` or a percentile such as ``p99.9``. Raises QuantityError."""
+        if text in ("median", "mean"):
+            return MEDIAN if text == "median" else cls("mean", None)
+        if (match := re.fullmatch(r"p([0-9]{1,2}(\.[0-9]{1,4})?)", str(text))) and float(match[1]):
+            return cls(match[0], float(match[1]) / 100)
+        raise QuantityError(
+            f"unknown statistic '{clean(text)}': use median, mean, or a percentile such as p90 or p99.9"
+        )
+
+
+MEDIAN = Statistic("median", 0.5)
 
 
 @dataclass(frozen=True)
 class Quantity:
-    """A number that each trial contributes once. ``source`` is what a scenario needs to measure it."""
+    """Something that trials measure. ``source`` is what a scenario needs to measure it."""
 
     label: str
     unit: str
@@ -59,7 +81,7 @@ def _propagation(share: str, *, is_default: bool = False) -> Quantity:
 
 def _latency(percentile: str, *, is_default: bool = False) -> Quantity:
     """Define the quantity of a workload's latency at a percentile, such as ``p95``."""
-    no_value_reason = "no request was acknowledged"
+    no_value_reason = "no acknowledgement arrived"
     label = f"{percentile} latency"
     return Quantity(label, "ms", "a workload", no_value_reason, has_phases=True, is_default=is_default)
 
@@ -108,10 +130,19 @@ class Metric(NamedTuple):
 
     @property
     def quantity(self) -> Quantity:
-        """The definition of the metric's quantity."""
-        return QUANTITIES[self.name]
+        """The definition of the metric's quantity. The name of a user's own may end in a unit of time."""
+        if self.name in QUANTITIES:
+            return QUANTITIES[self.name]
+        label, _, unit = self.name.rpartition("_")
+        if not label or unit not in ("s", "ms"):
+            label, unit = self.name, ""
+        return Quantity(label.replace("_", " "), unit, "a value", "its function returned infinity")
 
-    def title(self, among: Sequence[Metric]) -> str:
+    def label(self, statistic: str) -> str:
+        """Name the quantity. Any ``statistic`` of ``latency`` but the median is that of all requests."""
+        return "latency" if self.name == "latency" and statistic != MEDIAN.name else self.quantity.label
+
+    def title(self, among: Sequence[Metric], statistic: str = MEDIAN.name) -> str:
         """Return the axis or table title, such as ``p50 latency of writes during faults (ms)``.
 
         The subject (``of``) is named for a recovery, or if ``among`` has this quantity for another subject.
@@ -123,12 +154,19 @@ class Metric(NamedTuple):
         else:
             subject = ""
         unit = f"({self.quantity.unit})" if self.quantity.unit else ""
-        return clean(" ".join(filter(None, (self.quantity.label, subject, PHASES.get(self.phase), unit))))
+        prefix = "" if statistic == MEDIAN.name else statistic
+        words = prefix, self.label(statistic), subject, PHASES.get(self.phase), unit
+        return clean(" ".join(filter(None, words)))
 
 
 def estimates(group: Group) -> dict[Metric, Estimate]:
     """Return the statistics (median, confidence interval and so on) of a group of trials, by metric."""
     return {Metric.from_json(estimate): estimate for estimate in group["quantities"]}
+
+
+def statistic_of(groups: Sequence[Group]) -> str:
+    """Return the name of the statistic that the groups' estimates share."""
+    return next((one["statistic"] for group in groups for one in group["quantities"]), MEDIAN.name)
 
 
 def select(groups: Sequence[Group], names: Sequence[str] = (), *, each: bool = False) -> list[Metric]:
@@ -150,7 +188,8 @@ def select(groups: Sequence[Group], names: Sequence[str] = (), *, each: bool = F
 
 def _select_by_name(measured: Sequence[Metric], text: str) -> list[Metric]:
     """Return the measured metrics for one ``NAME`` or ``NAME:PHASE``. Raises QuantityError."""
-    name, phase = _parse_quantity(text)
+    is_measured = any(metric.name == text for metric in measured)  # it may be the user's own
+    name, phase = (text, "") if is_measured else parse_quantity(text)
     matching = [metric for metric in measured if metric.name == name]
     if not matching:
         available = ", ".join(dict.fromkeys(metric.name for metric in measured)) or "nothing"
@@ -180,7 +219,7 @@ def _in_default_phase(metrics: Sequence[Metric]) -> list[Metric]:
     return [metric for metric in metrics if preferred[metric.of] == metric]
 
 
-def _parse_quantity(text: object) -> tuple[str, str]:
+def parse_quantity(text: object) -> tuple[str, str]:
     """Split and validate ``NAME`` or ``NAME:PHASE``. Raises QuantityError."""
     name, _, phase = clean(text).strip().partition(":")
     if name not in QUANTITIES:
@@ -212,9 +251,9 @@ def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[
     if any(metric.name == "outage" and 0 in estimate["each"] for metric, estimate, _ in found):
         notes.append("An outage under 0.6 s, or about three request intervals, may be recorded as 0")
     if any(len(estimate["each"]) > estimate["trials"] for _, estimate, _ in found):
-        notes.append(
-            "The occurrences of a repeated step are pooled; those that share a trial are not independent"
-        )
+        notes.append("Values that share a trial are not independent, so each trial counts once")
+    if any(len(estimate["each"]) > 1 and not estimate["confidence"] for _, estimate, _ in found):
+        notes.append("A figure without an interval needs more trials, or trials that differ")
     return notes
 
 

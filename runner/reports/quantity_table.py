@@ -3,24 +3,38 @@
 from __future__ import annotations
 
 import math
+from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from runner.records.time_format import under
 from runner.reports.csv_table import parameter_cells
-from runner.reports.quantities import Estimate, Group, Metric, estimates
+from runner.reports.quantities import Estimate, Group, Metric, estimates, statistic_of
 
 Table = tuple[list[str], list[list[object]]]
-HEADING = ("trials", "median", "interval", "worst", "censored")
 _METRIC = ("quantity", "of", "phase", "unit")
-STATISTICS = ("median", "low", "high", "confidence", "worst")
-_GROUP_COLUMNS = (*_METRIC, "trials", "censored", "unmeasured", "inconclusive", *STATISTICS, "undisturbed")
+STATISTICS = ("median", "low", "high", "confidence", "worst", "estimate")
+_GROUP_COLUMNS = (
+    *_METRIC,
+    "trials",
+    "censored",
+    "unmeasured",
+    "inconclusive",
+    *STATISTICS,
+    "statistic",
+    "undisturbed",
+)
 _MEASUREMENT = ("value", "censored", "limit", "low", "high")
 _TRIAL_COLUMNS = ("run", "undisturbed", "seed", "verdict", *_METRIC, *_MEASUREMENT)
 
 
+def heading(groups: Sequence[Group]) -> tuple[str, ...]:
+    """Return the headings of ``cells``."""
+    return "trials", statistic_of(groups), "interval", "worst", "censored"
+
+
 def cells(group: Group, metric: Metric) -> tuple[str, ...]:
-    """Format one metric of a group of trials as cells: trials, median, confidence interval, worst, censored.
+    """Format one metric of a group of trials as the cells under ``heading``.
 
     The first cell reads "8 of 10 +2" if 8 of 10 conclusive trials measured the metric, and 2 more trials were
     inconclusive. A censored trial has no finite value, for example because it never recovered.
@@ -32,13 +46,13 @@ def cells(group: Group, metric: Metric) -> tuple[str, ...]:
     trials += f" +{group['inconclusive']}" if group["inconclusive"] else ""
     if estimate is None:
         return trials, "–", "–", "–", "–"
-    median, worst = (format_statistic(metric, estimate, key) for key in ("median", "worst"))
-    return trials, median, format_interval(metric, estimate) or "–", worst, str(estimate["censored"] or "–")
+    value, worst = (format_statistic(metric, estimate, key) for key in ("estimate", "worst"))
+    return trials, value, format_interval(metric, estimate) or "–", worst, str(estimate["censored"] or "–")
 
 
 def format_interval(metric: Metric, estimate: Estimate) -> str:
-    """Format a median's confidence interval, rounded outwards; empty for a single value."""
-    if len(estimate["each"]) == 1:
+    """Format a confidence interval, rounded outwards; empty if there is none."""
+    if not estimate["confidence"]:
         return ""
     low, high = (format_statistic(metric, estimate, key) for key in ("low", "high"))
     return low if estimate["low"] is None else f"{low} to {high}"
@@ -51,19 +65,30 @@ def format_statistic(metric: Metric, estimate: Estimate, key: str) -> str:
     if estimate.get(key) is not None:
         rounding: Any = {"low": math.floor, "high": math.ceil}.get(key, round)
         resolution = estimate.get("resolution", 0.1 * (metric.name == "recovery"))
+        if estimate["statistic"] == "mean" and key != "worst":  # rounding errors average out
+            resolution /= math.sqrt(len(estimate["each"]))
         return metric.quantity.format(estimate[key], resolution, rounding)
-    # If exactly half of the values are censored, the median lies between an observed and a censored value,
-    # and need not exceed the limit.
-    if estimate["limit"] is None or (key == "median" and 2 * estimate["censored"] == len(estimate["each"])):
-        return "censored"
-    return f"over {metric.quantity.format(estimate['limit'])}"
+    limit = estimate.get("over" if key == "estimate" else "limit")
+    if limit is not None and key == "estimate" and estimate["statistic"] == "mean":
+        return f"over {metric.quantity.format(limit, estimate['resolution'], math.floor)}"
+    return "censored" if limit is None else f"over {metric.quantity.format(limit)}"
+
+
+def without_sole_occurrences(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[Metric]:
+    """Drop the occurrences that are alone in their pool in every group, because the pool repeats them."""
+    needed = set()
+    for group in groups:
+        pools = {metric: one.get("occurrence_of") for metric, one in estimates(group).items()}
+        sizes = Counter(pools.values())
+        needed |= {metric for metric, pool in pools.items() if not pool or sizes[pool] > 1}
+    return [metric for metric in metrics if metric in needed]
 
 
 def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
     """Return one row per metric and group. Censored statistics are infinite, and unknown ones are None."""
     names, parameter_rows = parameter_cells(groups, _GROUP_COLUMNS)
     rows = []
-    for metric in metrics:
+    for metric in without_sole_occurrences(groups, metrics):
         for group, values in zip(groups, parameter_rows, strict=True):
             estimate = estimates(group).get(metric)
             # A censored trial has no finite value, for example because it never recovered.
@@ -73,9 +98,11 @@ def group_table(groups: Sequence[Group], metrics: Sequence[Metric]) -> Table:
             statistics: list[float | None] = [None] * len(STATISTICS)
             if estimate:
                 statistics = [float("inf") if estimate[key] is None else estimate[key] for key in STATISTICS]
+                if not estimate["confidence"]:
+                    statistics[1:3] = None, None  # low and high
             metric_cells = metric.name, metric.of, metric.phase, metric.quantity.unit
-            is_control = group["undisturbed"]
-            rows.append([group["scenario"], *values, *metric_cells, *counts, *statistics, is_control])
+            last = statistic_of(groups), group["undisturbed"]
+            rows.append([group["scenario"], *values, *metric_cells, *counts, *statistics, *last])
     return ["scenario", *names, *_GROUP_COLUMNS], rows
 
 

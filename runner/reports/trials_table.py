@@ -14,6 +14,7 @@ from runner.reports.formatting import Paint, clean, count
 from runner.reports.gate import escape_markdown, markdown_table
 from runner.reports.parameter_values import varied_factors
 from runner.reports.quantities import (
+    MEDIAN,
     Estimate,
     Metric,
     estimates,
@@ -21,6 +22,7 @@ from runner.reports.quantities import (
     precision_notes,
     recovery_notes,
     select,
+    statistic_of,
 )
 from runner.reports.text_table import table_lines
 
@@ -43,7 +45,7 @@ def render_text(
     table = rows(summary)
     lines = table_lines([HEADING, *table], width, paint, labels=(0, 3)) if table else []
     for title, body in quantity_tables(summary, quantities).items():
-        heading = ("", *quantity_table.HEADING)
+        heading = ("", *quantity_table.heading(summary["groups"]))
         lines += ["", f"  {paint(title, 'bold')}", *table_lines([heading, *body], width, paint)]
     footnotes = notes(summary, quantities=quantities)
     unread = _skipped_runs(summary["unread"])
@@ -64,8 +66,9 @@ def _skipped_runs(unread: Sequence[Mapping[str, Any]]) -> list[str]:
 def markdown(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> str:
     """Format the tables and their notes as Markdown. Raises QuantityError."""
     lines = markdown_table(HEADING, rows(summary))
+    heading = quantity_table.heading(summary["groups"])
     for title, body in quantity_tables(summary, quantities).items():
-        lines += ["", *markdown_table((escape_markdown(title), *quantity_table.HEADING), body)]
+        lines += ["", *markdown_table((escape_markdown(title), *heading), body)]
     footnotes = notes(summary, quantities=quantities)
     footnotes += [f"skipped: {entry['path']}: {entry['why']}" for entry in summary["unread"]]
     if footnotes:
@@ -78,7 +81,7 @@ def quantity_tables(
 ) -> dict[str, list[tuple[str, ...]]]:
     """Return the rows of one table for each metric, such as a workload's latency, by the table's title.
 
-    A row describes one group of trials: its label, followed by the columns of ``quantity_table.HEADING``. A
+    A row describes one group of trials: its label, followed by the columns of ``quantity_table.heading``. A
     table lists all groups of the scenarios in which its metric was measured. ``quantities`` selects the
     metrics; without any, the default ones are used.
     """
@@ -88,7 +91,7 @@ def quantity_tables(
     tables = {}
     for metric in metrics:
         scenarios = {group["scenario"] for group in groups if metric in estimates(group)}
-        tables[metric.title(metrics)] = [
+        tables[metric.title(metrics, statistic_of(groups))] = [
             (label(group, varied_names, alone=one_scenario), *quantity_table.cells(group, metric))
             for group in groups
             if group["scenario"] in scenarios
@@ -137,10 +140,11 @@ def rows(summary: Mapping[str, Any]) -> list[tuple[str, ...]]:
         )
         found = {metric: one for metric, one in estimates(group).items() if metric.name == "recovery"}
         occurrences = Counter(one["occurrence_of"] for one in found.values() if "occurrence_of" in one)
+        distinct = quantity_table.without_sole_occurrences([group], [*found])
         recoveries = [
-            (_row_name(metric, one), _median_with_interval(metric, one), str(one["censored"] or "–"))
+            (_row_name(metric, one), _value_with_interval(metric, one), str(one["censored"] or "–"))
             for metric, one in found.items()
-            if occurrences[one.get("occurrence_of")] <= MAX_OCCURRENCES
+            if metric in distinct and occurrences[one.get("occurrence_of")] <= MAX_OCCURRENCES
         ]
         for row in recoveries or [("–", "–", "–")]:
             table.append((*group_cells, *row))
@@ -154,11 +158,11 @@ def _row_name(metric: Metric, estimate: Estimate) -> str:
     return clean(metric.of.replace(pool, " ", 1) if pool else metric.of)
 
 
-def _median_with_interval(metric: Metric, estimate: Estimate) -> str:
-    median = quantity_table.format_statistic(metric, estimate, "median")
+def _value_with_interval(metric: Metric, estimate: Estimate) -> str:
+    value = quantity_table.format_statistic(metric, estimate, "estimate")
     interval = quantity_table.format_interval(metric, estimate)
-    unit = "" if median == "censored" else " s"
-    return median + unit + (f" ({interval})" if interval not in ("", median) else "")
+    unit = "" if value == "censored" else " s"
+    return value + unit + (f" ({interval})" if interval not in ("", value) else "")
 
 
 def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list[str]:
@@ -168,8 +172,8 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
     confidences = [
         recovery["confidence"]
         for group in groups
-        for recovery in group["recoveries"].values()
-        if len(recovery["each_s"]) > 1
+        for metric, recovery in estimates(group).items()
+        if metric.name == "recovery" and recovery["confidence"]
     ]
     lines = [clean(text) for text in summary.get("warnings", ())]
     lines += [
@@ -178,10 +182,12 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
     ]
     if summary.get("ended_by") and len(groups) == 1:  # no parameter varies yet, so the row has no label
         lines.append(f"stopped early: only {label(groups[0], groups[0]['values'], alone=True)} was measured")
+    statistic = statistic_of(groups)
     if confidences:
-        lines.append(
-            f"recovered after: median and its confidence interval (at least {percent(min(confidences))})"
-        )
+        level = percent(min(confidences))
+        lines.append(f"recovered after: {statistic} and its confidence interval (at least {level})")
+    elif statistic != MEDIAN.name and any(group["recoveries"] for group in groups):
+        lines.append(f"recovered after: {statistic}")
     tabulated = _tabulated_metrics(summary, quantities)
     lines += _quantity_notes(groups, tabulated)
     empty_groups = sum(group["held"] + group["violated"] == 0 for group in groups)
@@ -195,7 +201,9 @@ def notes(summary: Mapping[str, Any], *, quantities: Sequence[str] = ()) -> list
 
 def _effect_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metric]) -> Iterator[str]:
     """Name, for each parameter, the figures whose differences may be noise."""
-    titles: dict[Metric | None, str] = {metric: metric.title(metrics) for metric in metrics}
+    titles: dict[Metric | None, str] = {
+        metric: metric.title(metrics, statistic_of(groups)) for metric in metrics
+    }
     titles |= {None: "pass rate"} if any(group["violated"] for group in groups) else {}
     is_single = all(group["held"] + group["violated"] <= 1 for group in groups)
     reason = "one trial for each value gives no interval" if is_single else "no two intervals are apart"
@@ -252,17 +260,14 @@ def _quantity_notes(groups: Sequence[Mapping[str, Any]], metrics: Sequence[Metri
         for metric, estimate in estimates(group).items()
         if metric in metrics
     ]
-    # A single trial gives no confidence interval.
-    confidences = [estimate["confidence"] for _, estimate in measured if len(estimate["each"]) > 1]
-    if confidences:
-        lines.append(
-            f"interval: confidence interval of the median over trials (at least {percent(min(confidences))})"
-        )
-
-    censored_quantities = dict.fromkeys(
-        metric.quantity for metric, estimate in measured if estimate["censored"]
-    )
-    for quantity in censored_quantities:
-        explanation = quantity.censored
-        lines.append(f"censored {quantity.label}: {explanation}")
-    return lines
+    statistic = statistic_of(groups)
+    if confidences := [estimate["confidence"] for _, estimate in measured if estimate["confidence"]]:
+        level = percent(min(confidences))
+        lines.append(f"interval: confidence interval of the {statistic} over trials (at least {level})")
+    censored = (metric for metric, estimate in measured if estimate["censored"])
+    return [
+        *lines,
+        *dict.fromkeys(
+            clean(f"censored {one.label(statistic)}: {one.quantity.censored}") for one in censored
+        ),
+    ]

@@ -1,28 +1,27 @@
-"""Reduces each trial to one value per quantity, and estimates their median over a group of trials. Pure.
-
-The trial is the statistical unit: the messages and requests of one trial are not independent. Only the
-occurrences of a repeated step are also pooled.
-"""
+"""Extracts the value of each quantity from a trial's verdict and latencies. Pure."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any
 
-from runner.campaigns.statistics import median_interval, median_of
+from runner.campaigns.statistics import quantile
 from runner.judge.figures.workload_stats import GAPS, SHORTEST_S
 from runner.records.propagation import Propagation
 from runner.records.verdict import Verdict, VerdictError, WorkloadVerdict
-from runner.reports.quantities import PHASES, QUANTITIES, Metric
-from runner.workload.history import SLOT_S
+from runner.reports.quantities import MEDIAN, PHASES, QUANTITIES, Metric, Statistic
+from runner.workload.history import BUCKETS_PER_DOUBLING, SLOT_S
 
 CENSORED = math.inf
 """A censored value ranks above all observed values."""
+LATENCIES = {"latency": 0.5, "latency_p95": 0.95, "latency_p99": 0.99}
+"""The quantiles of a trial's acknowledged requests."""
+_ROUNDING = 2 ** (0.5 / BUCKETS_PER_DOUBLING)
+"""The factor by which the latencies in a verdict may be off."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class Measurement:
     """One trial's value. ``limit`` is the bound that a censored value exceeds, if it is known."""
 
@@ -47,6 +46,11 @@ class Measurement:
     def high(self) -> float:
         """The most that the true value can be."""
         return self.bounds[1] if self.bounds else self.value
+
+    @property
+    def known_low(self) -> float:
+        """The same as ``low``, but finite: a censored value counts as its limit."""
+        return (self.limit or 0.0) if self.low == CENSORED else self.low
 
 
 def measure(verdict: Verdict) -> dict[Metric, Measurement]:
@@ -117,10 +121,27 @@ def _workload(name: str, workload: WorkloadVerdict) -> Iterator[tuple[Metric, Me
             values = CENSORED, CENSORED, CENSORED
         else:
             continue
-        for quantity, ms in zip(("latency", "latency_p95", "latency_p99"), values, strict=True):
-            yield Metric(quantity, name, phase), Measurement(ms)
+        for quantity, ms in zip(LATENCIES, values, strict=True):
+            yield Metric(quantity, name, phase), Measurement(ms, bounds=(ms / _ROUNDING, ms * _ROUNDING))
     if workload.lost is not None:
         yield Metric("lost_writes", name), Measurement(workload.lost)
+
+
+def exact_latencies(
+    latencies: Mapping[tuple[str, str], Sequence[float]], statistic: Statistic
+) -> dict[Metric, list[Measurement]]:
+    """Return what replaces a verdict's rounded latencies, from those of each workload and phase.
+
+    For any statistic but the median, ``latency`` has every request, and one without a response is censored.
+    """
+    measured = {}
+    for (load, phase), values in latencies.items():
+        if acknowledged := sorted(ms for ms in values if ms < CENSORED):
+            for name, share in LATENCIES.items():
+                measured[Metric(name, load, phase)] = [Measurement(quantile(acknowledged, share))]
+        if statistic != MEDIAN:
+            measured[Metric("latency", load, phase)] = [*map(Measurement, values)]
+    return measured
 
 
 def _outage(workload: WorkloadVerdict) -> Measurement:
@@ -135,73 +156,3 @@ def _outage(workload: WorkloadVerdict) -> Measurement:
         return Measurement(CENSORED, seconds, resolution)
     # Each end is known to within a request, and is rounded inwards to a slot.
     return Measurement(seconds, None, resolution, (seconds - 2 * interval_s, seconds + 2 * SLOT_S))
-
-
-def measurement_to_json(metric: Metric, one: Measurement) -> dict[str, Any]:
-    """Serialize a measurement (``one``) as an item of a trial's ``measurements``."""
-    is_censored = one.value == CENSORED
-    limit = _rounded_or_none(one.limit) if is_censored else None
-    return {
-        **_metric_fields(metric),
-        "value": _rounded_or_none(one.value),
-        "censored": is_censored,
-        "limit": limit,
-        "low": limit if one.low == CENSORED else _rounded_or_none(one.low),
-        "high": _rounded_or_none(one.high),
-    }
-
-
-def estimate(trials: Sequence[Mapping[Metric, Measurement]]) -> list[dict[str, Any]]:
-    """Estimate each metric's median from the measurements of a group's conclusive trials.
-
-    The entries are the group's ``quantities``, in the order of ``QUANTITIES``. A value of None in an entry is
-    censored: it is only known to exceed some limit.
-    """
-    order = list(QUANTITIES)
-    by_metric: dict[Metric, dict[int, list[Measurement]]] = {}
-    for number, trial in enumerate(trials):
-        for metric, one in trial.items():
-            for key in (metric._replace(of=one.pool), metric) if one.pool else (metric,):
-                by_metric.setdefault(key, {}).setdefault(number, []).append(one)
-    metrics = sorted(by_metric, key=lambda metric: order.index(metric.name))
-    return [_estimate(metric, list(by_metric[metric].values())) for metric in metrics]
-
-
-def _estimate(metric: Metric, trials: Sequence[Sequence[Measurement]]) -> dict[str, Any]:
-    """Return a metric's median, with its worst value and a confidence interval that includes each error."""
-    measurements = [one for trial in trials for one in trial]
-    values, highs = [one.value for one in measurements], [one.high for one in measurements]
-    lows = [one.low for one in measurements]
-    (low, _, confidence), (_, high, _) = median_interval(lows), median_interval(highs)
-    higher_is_better = metric.name == "delivery"
-    limits = [measurement.limit for measurement in measurements if measurement.limit is not None]
-    entry = {
-        **_metric_fields(metric),
-        "trials": len(trials),
-        "censored": values.count(CENSORED),
-        "median": _rounded_or_none(median_of(values)),
-        "low": _rounded_or_none(low),
-        "high": _rounded_or_none(high),
-        "confidence": round(confidence, 4),
-        "worst": _rounded_or_none(min(values) if higher_is_better else max(values)),
-        "limit": _rounded_or_none(min(limits, default=None)),
-        "resolution": median_of([one.resolution for one in measurements]),
-        "each": [_rounded_or_none(value) for value in values],
-    }
-    # A statistic whose lower bound is 0 is only known to be under its upper bound.
-    under = {
-        key: _rounded_or_none(statistic(highs))
-        for key, statistic in (("median", median_of), ("worst", max))
-        if statistic(lows) == 0 < statistic(highs)
-    }
-    pool = measurements[0].pool
-    optional = {"under": under, "occurrence_of": pool != metric.of and pool}
-    return entry | {key: value for key, value in optional.items() if value}
-
-
-def _metric_fields(metric: Metric) -> dict[str, str]:
-    return {"quantity": metric.name, "of": metric.of, "phase": metric.phase, "unit": metric.quantity.unit}
-
-
-def _rounded_or_none(value: float | None) -> float | None:
-    return round(float(value), 6) if value is not None and math.isfinite(value) else None

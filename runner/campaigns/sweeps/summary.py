@@ -6,27 +6,32 @@ The summary (schema 0) is the input of tables and plots, and the output of ``--j
 from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, Sequence
+from pathlib import Path
 from typing import Any
 
 from runner.campaigns.gate.warnings import BRIEF
 from runner.campaigns.statistics import wilson_interval
+from runner.campaigns.sweeps.estimates import Measured, estimate, measurement_to_json
 from runner.campaigns.sweeps.input_variants import Variant, assign
-from runner.campaigns.sweeps.measurements import estimate, measure, measurement_to_json
+from runner.campaigns.sweeps.measurements import measure
 from runner.campaigns.sweeps.run_discovery import FoundRuns, RunRecord, fingerprint
 from runner.campaigns.sweeps.suggested_deadlines import suggest
 from runner.reports.parameter_values import varied_factors
+from runner.reports.quantities import MEDIAN, Statistic
 
 SCHEMA = 0
 MAX_LABEL_SETTINGS = 3
 """Runs that differ in more settings than this are labelled with a hash instead of each value."""
 
 
-def summarize(found: FoundRuns) -> dict[str, Any]:
+def summarize(
+    found: FoundRuns, statistic: Statistic = MEDIAN, more: Mapping[Path, Measured] | None = None
+) -> dict[str, Any]:
     """Group the runs, and return their summary as plain data.
 
     A group has the runs of one scenario with equal labels; control trials form their own groups. A run's
     labels are its parameters, and any other settings that vary between the runs. Groups are sorted by
-    scenario, and then by their labels.
+    scenario, and then by their labels. ``more`` has further or more exact measurements, by run folder.
     """
     groups: dict[Hashable, list[RunRecord]] = {}
     labels_by_group: dict[Hashable, dict[str, str]] = {}
@@ -46,10 +51,23 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
         return first_record.scenario, first_record.undisturbed, positions
 
     order = sorted(groups, key=sort_key)
+    measured: dict[Path, Measured] = {
+        record.folder: {
+            **{metric: [one] for metric, one in measure(record.verdict).items()},
+            **(more or {}).get(record.folder, {}),
+        }
+        for record in found.records
+        if _has_figures(record)
+    }
     return {
         "schema": SCHEMA,
-        "groups": [_summarize_group(groups[key], labels_by_group[key]) for key in order],
-        "trials": [_summarize_trial(record, labels_by_group[key]) for key in order for record in groups[key]],
+        "statistic": statistic.name,
+        "groups": [_summarize_group(groups[key], labels_by_group[key], measured, statistic) for key in order],
+        "trials": [
+            _summarize_trial(record, labels_by_group[key], measured.get(record.folder, {}), statistic)
+            for key in order
+            for record in groups[key]
+        ],
         "unread": [{"path": path, "why": reason} for path, reason in found.unread.items()],
         "warnings": warnings,
         "gates": [
@@ -174,12 +192,18 @@ def _measurement_warnings(runs: Sequence[RunRecord]) -> list[str]:
     return warnings
 
 
-def _summarize_group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str, Any]:
+def _summarize_group(
+    records: Sequence[RunRecord],
+    values: Mapping[str, str],
+    measured: Mapping[Path, Measured],
+    statistic: Statistic,
+) -> dict[str, Any]:
     """Return the outcome counts and the estimates for a group of trials with identical conditions."""
     outcomes = [r.outcome for r in records]
     held, violated = outcomes.count("held"), outcomes.count("violated")
     low, high = wilson_interval(held, held + violated)
-    quantities = estimate([measure(record.verdict) for record in records if _has_figures(record)])
+    trials = [measured[record.folder] for record in records if _has_figures(record)]
+    recoveries = [{key: one for key, one in trial.items() if key.name == "recovery"} for trial in trials]
     return {
         "scenario": records[0].scenario,
         "values": dict(values),
@@ -190,12 +214,8 @@ def _summarize_group(records: Sequence[RunRecord], values: Mapping[str, str]) ->
         "inconclusive": len(records) - held - violated,
         "holds": {"low": round(low, 4), "high": round(high, 4)},
         "sampled_s": max((r.verdict.sampled_s or 0.0 for r in records), default=0.0),
-        "recoveries": {
-            quantity["of"]: _recovery(quantity)
-            for quantity in quantities
-            if quantity["quantity"] == "recovery"
-        },
-        "quantities": quantities,
+        "recoveries": {one["of"]: _recovery(one) for one in estimate(recoveries)},
+        "quantities": estimate(trials, statistic),
         "suggested_within": suggest([r.verdict for r in records if _has_figures(r) and not r.undisturbed]),
     }
 
@@ -221,11 +241,12 @@ def _recovery(recovery: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _summarize_trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
+def _summarize_trial(
+    record: RunRecord, values: Mapping[str, str], measured: Measured, statistic: Statistic
+) -> dict[str, Any]:
     """Return a trial's entry in the summary; ``values`` are the labels of its group."""
     verdict, header = record.verdict, record.header
     machine = header.get("machine")
-    measured = measure(verdict) if _has_figures(record) else {}
     return {
         "run": verdict.run,
         "folder": str(record.folder),
@@ -255,5 +276,5 @@ def _summarize_trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, 
             }
             for e in verdict.expectations
         ],
-        "measurements": [measurement_to_json(*item) for item in measured.items()],
+        "measurements": [measurement_to_json(*item, statistic) for item in measured.items()],
     }

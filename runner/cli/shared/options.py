@@ -213,6 +213,24 @@ Plot = Annotated[
         "--plot", metavar="FILE", help="Also write an SVG plot to this file.", callback=replacing("plot")
     ),
 ]
+Quantities = Annotated[
+    list[str],
+    typer.Option(
+        "--quantity",
+        metavar="NAME[:PHASE]",
+        help="Show this quantity in the tables, plots and CSV file: recovery, delivery, propagation, "
+        "propagation_50, propagation_100, outage, latency, latency_p95, latency_p99, lost_writes, "
+        "a measured fact such as cpu_time or memory, or your own as FILE.py:FUNCTION. "
+        "PHASE is before, during or after. Repeatable. Default: the main quantities that were measured.",
+        show_default=False,
+    ),
+]
+Statistic = Annotated[
+    str,
+    typer.Option(
+        "--statistic", metavar="NAME", help="Estimate the median, the mean, or a percentile such as p90."
+    ),
+]
 Markdown = Annotated[
     Path | None,
     typer.Option(

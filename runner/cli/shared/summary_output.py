@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json as jsonlib
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -18,19 +18,18 @@ def write_summary_files(
     csv: Path | None,
     plot: Path | None,
     markdown: Path | None,
-    quantities: Sequence[str] = (),
     cdf: Path | None = None,
 ) -> None:
     """Write the summary of many runs (``found``) to each of the given files. Markdown is appended.
 
-    ``quantities`` names the measurements to report. With any, the CSV has one row per trial and measurement
-    instead of the default table. An invalid name raises QuantityError before any file is written.
+    If quantities are ``selected``, the CSV has one row per trial and measurement.
     """
     from runner.reports import csv_table, quantity_table, trials_table
     from runner.reports import plot as plots
     from runner.reports.plot_cdf import plot_cdf
     from runner.reports.quantities import select
 
+    quantities = found.get("selected", ())
     metrics = select(found["groups"], quantities, each=True)
     if cdf is not None:
         output.write(cdf, plot_cdf(found, quantities=quantities))
@@ -45,9 +44,7 @@ def write_summary_files(
         output.append(markdown, trials_table.markdown(found, quantities=quantities))
 
 
-def print_summary(
-    found: Mapping[str, Any], *, json: bool, color: bool, quantities: Sequence[str] = ()
-) -> None:
+def print_summary(found: Mapping[str, Any], *, json: bool, color: bool) -> None:
     """Print a summary of runs (``found``) to stdout."""
     from runner.reports import trials_table
 
@@ -56,4 +53,5 @@ def print_summary(
         return
     width, _ = console.size()
     paint = console.paint(sys.stdout, wanted=color)
+    quantities = found.get("selected", ())
     console.out(trials_table.render_text(found, width=width, paint=paint, quantities=quantities), end="")

@@ -41,7 +41,7 @@ def _statistics(load: WorkloadHistory, index: JournalIndex) -> WorkloadVerdict:
     losses, is_read_back_reliable = confirmed_losses(load)
     duplicated = duplicates(load)
     example_writes = islice(affected_writes(load, losses.lost or duplicated), SHOWN)
-    phases = _tally_phases(load, index)
+    phases = {phase: tally(periods) for phase, periods in phase_periods(load, index).items()}
     # A count of zero is reported only if no write can have been missed. Otherwise the count is None.
     is_lost_count_known = bool(losses.lost) or (is_read_back_reliable and not losses.pending)
     is_duplicate_count_known = bool(duplicated) or (
@@ -210,8 +210,10 @@ def _unserved_slots(streams: Sequence[bytearray], first_slot: int, slot_count: i
     return [run.span() for run in zero_runs]
 
 
-def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Tally]:
-    """Count the requests before the first fault, during faults, and in later fault-free periods."""
+def phase_periods(
+    load: WorkloadHistory, index: JournalIndex
+) -> Mapping[str, list[tuple[Stream, float, float]]]:
+    """Return each stream's periods before the first fault, during faults, and in later fault-free periods."""
     end = load.stopped + load.every
     # A fault without an end lasts until the journal was closed.
     faults = [
@@ -237,7 +239,7 @@ def _tally_phases(load: WorkloadHistory, index: JournalIndex) -> Mapping[str, Ta
                 parts["during"].append((stream, cut, stop))
             parts["after" if number else "before"].append((stream, start, cut))
     return {
-        phase: tally((stream, max(start, load.started_at), min(stop, end)) for stream, start, stop in spans)
+        phase: [(stream, max(start, load.started_at), min(stop, end)) for stream, start, stop in spans]
         for phase, spans in parts.items()
     }
 

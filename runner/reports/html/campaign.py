@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import os
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -146,7 +146,7 @@ def render_runs_report(
     groups = summary["groups"]  # a group has the runs of one scenario with the same parameter values
     varied_names = [factor.name for factor in varied_factors(group["values"] for group in groups)]
     one_scenario = len({group["scenario"] for group in groups}) == 1
-    pooled = select(groups)
+    pooled, quantities = select(groups), summary.get("selected", ())
     times_by_name = {
         f"{trials_table.label(group, varied_names, alone=one_scenario)}: {name}": _recovery_times(recovery)
         for group in groups
@@ -166,14 +166,16 @@ def render_runs_report(
         rules=[],
         heading=trials_table.HEADING,
         groups=trials_table.rows(summary),
-        notes=trials_table.notes(summary),
+        notes=trials_table.notes(summary, quantities=quantities),
         spreads=rows,
         recovery_ticks=ticks,
-        plots=_plots(summary) if varied_names and not search else [],
-        caption=plot.plot_caption(summary),
-        cdf=_base64(plot_cdf(summary)) if varied_names and pooled and not search else "",
-        tables=trials_table.quantity_tables(summary),
-        table_heading=quantity_table.HEADING,
+        plots=_plots(summary, quantities) if varied_names and not search else [],
+        caption=plot.plot_caption(summary, quantities=quantities),
+        cdf=_base64(plot_cdf(summary, quantities=quantities))
+        if varied_names and (pooled or quantities) and not search
+        else "",
+        tables=trials_table.quantity_tables(summary, quantities),
+        table_heading=quantity_table.heading(groups),
         trials=trial_rows,
     )
 
@@ -191,9 +193,9 @@ def _run_row(trial: Mapping[str, Any], folder: Path) -> dict[str, Any]:
     return _trial_row(trial, label, link)
 
 
-def _plots(summary: Mapping[str, Any]) -> list[str]:
+def _plots(summary: Mapping[str, Any], quantities: Sequence[str]) -> list[str]:
     """Return the plot in base64, as one image per row, so that a narrow screen can stack them."""
-    return [_base64(svg) for svg in plot.plot_rows(summary)]
+    return [_base64(svg) for svg in plot.plot_rows(summary, quantities)]
 
 
 def _base64(svg: str) -> str:

@@ -90,7 +90,7 @@ def test_statistics_include_censored_trials_and_exclude_inconclusive_trials(stud
         "delivery": [3, 0, 0, 1, 80, 10, 90, 10],
         "propagation": [3, 1, 0, 1, 90, 79, INF, INF],
         "outage": [3, 1, 0, 1, 4, 2, INF, INF],
-        "latency": [3, 1, 0, 1, 9, 7, INF, INF],
+        "latency": [3, 1, 0, 1, 9, pytest.approx(7 / 1.035, abs=0.01), INF, INF],
         "lost_writes": [2, 0, 1, 1, 2, 0, 4, 4],
     }
     assert list(table.confidence) == [0.75] * 5 + [0.5]
@@ -210,7 +210,7 @@ def repeated(*seconds):
 def test_occurrences_are_pooled_beside_their_own_rows(store):
     sweep = store("1", repeated(0.31, 0.52, None), repeated(0.43, 0.64, 0.75))
     table = sweep.table("recovery").set_index("of")
-    assert list(table.loc["during crash", ["trials", "censored", "median", "low"]]) == [2, 1, 0.58, 0.29]
+    assert list(table.loc["during crash", ["trials", "censored", "median", "confidence"]]) == [2, 1, 0.58, 0]
     assert list(table["median"]) == [0.58, 0.37, 0.58, INF]
     assert len(sweep.measurements("recovery")) == 6
     assert "share a trial" in summary(sweep).stdout

@@ -11,11 +11,13 @@ def group(values=None, each=(1.0, 2.0, 3.0), *, name="after split", within=15.0,
     middle = None if never * 2 > len(each) else median(s for s in ordered if s is not None)
     recovery = {
         "trials": len(each), "median_s": middle,
-        "low_s": ordered[0], "high_s": ordered[-1], "confidence": 0.75, "never": never, "within_s": within,
+        "low_s": ordered[0], "high_s": ordered[-1], "confidence": 0.75 * (len(each) > 1),
+        "never": never, "within_s": within,
         "each_s": list(each),
     }  # fmt: skip
     estimate = {key.removesuffix("_s"): value for key, value in recovery.items()}
     estimate |= {"quantity": "recovery", "of": name, "phase": "", "censored": never, "limit": within}
+    estimate |= {"statistic": "median", "estimate": middle, "over": within if middle is None else None}
     return {
         "scenario": "split", "values": values or {}, "undisturbed": False, "trials": len(each),
         "held": len(each) - lost, "violated": lost, "inconclusive": 0, "holds": {"low": 0.4, "high": 1.0},

@@ -6,7 +6,8 @@ from dataclasses import replace
 import pytest
 
 from faults.fields import parse_duration
-from runner.campaigns.sweeps.measurements import estimate, measure
+from runner.campaigns.sweeps.estimates import estimate
+from runner.campaigns.sweeps.measurements import measure
 from runner.evidence.findings.finding import Answer, Finding
 from runner.judge.figures.recovery import timing
 from runner.judge.judge import judge
@@ -121,6 +122,7 @@ def test_95_percent_intervals_contain_the_true_median_at_least_93_times_in_100(p
         times = [median_s * (1 + spread * (n - 9.5) / 10) for n in range(20)]
         population = [trial(true_s, offset() * every_s) for true_s in times]
         assert all(population)
+        population = [{metric: [one] for metric, one in measured.items()} for measured in population]
         studies = [estimate(rng.choices(population, k=rng.choice([6, 9, 17])))[0] for _ in range(200)]
         assert sum(one["low"] <= median_s <= one["high"] for one in studies) >= 186
         assert spread or max(one["high"] - one["low"] for one in studies) <= 2 * every_s + 0.04
