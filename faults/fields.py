@@ -597,7 +597,7 @@ class Targets(Values):
     ``participants``, it counts participants and takes all their matching clients. With ``any``, as in
     ``any 2`` or ``any 30%``, it rounds up, takes all nodes if there are no more, and does not avoid the
     targets of overlapping steps. ``any f`` takes as much stake as the whole network can lose, and at least
-    one node. Default: all.
+    one node. ``0`` or ``0%`` makes the step a control, which injects nothing. Default: all.
     """
     by: CriterionField | None = None
     """With ``stake``, measures percentages and keywords such as ``minority`` by stake, not by node count.

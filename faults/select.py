@@ -11,6 +11,7 @@ import difflib
 import math
 import random
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from fractions import Fraction
 from typing import Any
 
@@ -45,6 +46,22 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
             )
         return tuple(_take(wanted, available, count=None, pool=pool))
     return _pick(wanted, nodes, named_explicitly, busy, pool)
+
+
+def impossible_pick(wanted: object, pool: Pool) -> str | None:
+    """Return why a selector with ``where`` cannot pick its amount whatever the facts are, or None."""
+    if not (isinstance(wanted, Targets) and wanted.where and wanted.pick) or wanted.by:
+        return None
+    with suppress(ChoiceError):  # the selection itself reports an unknown name
+        _, candidates = _resolve_names(wanted.of or ("nodes",), pool)
+        nodes = _apply_filters(wanted.model_copy(update={"where": None}), candidates, pool)
+        total, noun = pool.participants.count(n.name for n in nodes), pool.participants.noun
+        count = amount_to_count(wanted.pick, total, pool.quorum)
+        if count > total:
+            return f"{describe(wanted)}: there are only {total} {noun} to pick from"
+        if not count and not isinstance(wanted.pick, AnyAmount):
+            return f"{describe(wanted)}: {wanted.pick} of {total} {noun} rounds to zero {noun}"
+    return None
 
 
 def _apply_filters(wanted: Targets, candidates: frozenset[str], pool: Pool) -> list[NodeInfo]:

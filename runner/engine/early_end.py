@@ -49,7 +49,8 @@ class EarlyEnd:
     ) -> None:
         """``catch_up`` journals what has arrived, and returns whether that is ready to be judged."""
         self._catch_up = catch_up
-        self._mode, self._scenario, self._watch = early, scenario, watch
+        self._mode: EarlyEndMode = "" if scenario.duration else early
+        self._scenario, self._watch = scenario, watch
         self._next_check_at = 0.0
         self._every_s = EVERY_S
         self._outlasts_violation = False

@@ -6,10 +6,9 @@ from collections.abc import Iterable
 
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.plan.windows import occurrence_windows
+from runner.scenario.checks.windows import AFTER_LAST_S
 from runner.scenario.model import Expectation
 
-AFTER_LAST_S = 1.0
-"""Extra observation after the last window, so that the sample at its edge arrives."""
 RESULT_GRACE_S = 2.0
 """Time allowed after an activity's timeout for its result to arrive."""
 
@@ -47,7 +46,8 @@ def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[
     expectations.
     """
     latest_s = 0.0
-    run_end_s = closes_at(plan, others)
+    closed_s = closes_at(plan, others)
+    run_end_s = None if closed_s is None else max(closed_s, plan.scenario.duration_s)
     selected = tuple(expectations)
     if not selected:
         has_endless_fault = any(

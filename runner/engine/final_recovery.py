@@ -36,7 +36,7 @@ class FinalRecovery:
     def is_decided(self, now: float) -> bool:
         """Return whether watching for longer cannot give the last recovery a result. Format 1 has none."""
         status, history = self._watch.recoveries.standard_recovery(now), self._watch.history
-        is_watched = self._watches_deadline and status.has_recovered
+        is_watched = self._watches_deadline and status.has_recovered and not self._watch.scenario.duration
         self.watch_left_s = max(0.0, status.relapse_shows_by - now) if is_watched else 0.0
         if not status.is_due:
             return status.has_recovered

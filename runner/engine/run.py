@@ -30,7 +30,7 @@ from runner.judge.judge import judge
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Missing, NetworkError
 from runner.networks.drivers import nodes_of
-from runner.plan.control_trial import without_faults
+from runner.plan.control_trial import without_control_targets, without_faults
 from runner.plan.model import Plan
 from runner.plan.planner import PlanError, make
 from runner.plan.render.formats import as_json
@@ -131,7 +131,7 @@ def run_scenario(
         return scenario_or_refusal
     scenario = scenario_or_refusal
     try:
-        plan = plan_of(scenario, options)
+        plan = plan_of(without_control_targets(scenario), options)
     except PlanError as error:
         return Outcome(
             BAD_INPUT, "the scenario's timeline cannot be planned", problems=tuple(map(str, error.problems))
@@ -160,6 +160,7 @@ def run_scenario(
             watch_flags=options.watch_flags,
         ) as live,
     ):
+        live.scenario_to_judge = scenario  # the verdict lists the conditions that the plan has left out
         refusal = _execute(live, directory, inputs, options)
         if refusal is not None:
             return refusal

@@ -1,4 +1,4 @@
-"""Keeps a run going for its scenario's ``watch``, and for as long as its gate does."""
+"""Keeps a run going for its scenario's ``duration`` or ``watch``, and for as long as its gate does."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ OVERLOAD_REPORT_S = 1.0
 
 
 class WatchPeriod:
-    """Does nothing without ``watch``. ``length_s`` and ``flags`` are those of ``RunOptions``."""
+    """``length_s`` and ``flags`` are those of ``RunOptions``."""
 
     def __init__(
         self, clock: RunClock, judge: LiveJudge, write: Write, length_s: float | None, flags: int | None
@@ -36,7 +36,7 @@ class WatchPeriod:
         """Return whether the run must continue. Call this at every tick of the timeline."""
         scenario, check, now = self._judge.scenario, self._judge.stays_healthy, self._clock.now()
         if scenario.watch is None:
-            return False
+            return self._clock.timeline() < scenario.duration_s
         if check.opens == inf and self._clock.timeline() >= (closes_at(plan, ()) or inf):
             check.begin(self._judge.recoveries.groups(now))
         self._follow_overload(now)

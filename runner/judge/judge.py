@@ -34,7 +34,7 @@ from runner.judge.signals.expressions import (
 )
 from runner.judge.signals.sample_results import Resolution
 from runner.judge.standard import shared_recoveries, standard_results
-from runner.judge.standard.omissions import unfinished_starts
+from runner.judge.standard.omissions import of_control_targets, unfinished_starts
 from runner.judge.standard.passive_checks import RecordedDamage, passive_checks
 from runner.judge.standard.standard_frames import StandardFrame, standard_frames
 from runner.judge.standard.switched_off import switched_off
@@ -51,7 +51,7 @@ from runner.judge.windows.stop_conditions import WatchedCondition, conditions
 from runner.judge.windows.window import Window
 from runner.judge.windows.window_bounds import as_checked, frames_of
 from runner.judge.windows.window_result import resolve
-from runner.plan.control_trial import control_expectations
+from runner.plan.control_trial import control_expectations, without_control_targets
 from runner.records.checks import STANDARD
 from runner.records.journal import JournalError, Reader, Upgraded
 from runner.records.verdict import UNMEASURED, BoundDistance, CoverageCount, ExpectationVerdict, Verdict
@@ -154,6 +154,7 @@ def judge(
     is_control_trial = bool(index.header.get("undisturbed"))
     if is_control_trial:
         scenario = replace(scenario, expect=control_expectations(scenario))
+    written, scenario = scenario.explicit, without_control_targets(scenario)
 
     required = required_proofs(scenario, proofs)
     excuses = RunExcuses(index, required, HostStalls.of(index, unreported_s))
@@ -221,6 +222,7 @@ def judge(
     dropped = () if index.zero is None else tuple(switched_off(scenario, index))
     lacking += (one for one in dropped if one.check == "serves")
     lacking += untriggered(proofs, required)
+    lacking += of_control_targets(written, scenario.explicit)
     lacking += unfinished_starts(index, history.memory) if scenario.standard else ()
     return Verdict(
         seatrial=str(header.get("seatrial", "")),

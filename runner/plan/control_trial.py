@@ -6,14 +6,16 @@ refer to them keep their meaning.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import cache
 from typing import Any
 
+from faults.control import Control
 from faults.fault import Chosen, Fault, Hit
 from faults.model import NetworkModel
-from runner.scenario.model import All, Expectation, Is, Not, Scenario, That
+from runner.scenario.model import All, Expectation, Is, Named, Not, Scenario, That
+from runner.scenario.timeline.controls import is_nobody
 
 CLAIM = "undisturbed"
 """The claim of a no-op fault."""
@@ -34,18 +36,35 @@ def control_expectations(scenario: Scenario) -> tuple[Expectation, ...]:
     expect = (one for one in scenario.expect if one.phase != "during")
     if not any(step.kind == "upgrade" and not _is_needed(step.fault) for step in scenario.timeline):
         return tuple(expect)
-    kept = ((one, one.that if one.phase == "before" else _without_versions(one.that)) for one in expect)
+    kept = ((one, one.that if one.phase == "before" else _without(one.that, _on_version)) for one in expect)
     return tuple(replace(one, that=that) for one, that in kept if that)
 
 
-def _without_versions(that: That) -> That | None:
+def without_control_targets(scenario: Scenario) -> Scenario:
+    """Return the scenario without the conditions on the targets of a control step, which has none."""
+    controls = {step.name: step.fault for step in scenario.timeline if isinstance(step.fault, Control)}
+    if not controls:
+        return scenario
+
+    def is_vacuous(leaf: Is | Named) -> bool:
+        return is_nobody(leaf if isinstance(leaf, Is) else leaf.predicate, controls)
+
+    kept = ((one, one.that if one.standard else _without(one.that, is_vacuous)) for one in scenario.expect)
+    return replace(scenario, expect=tuple(replace(one, that=that) for one, that in kept if that))
+
+
+def _without(that: That, is_dropped: Callable[[Is | Named], bool]) -> That | None:
     if isinstance(that, All):
-        parts = tuple(kept for part in that.parts if (kept := _without_versions(part)))
+        parts = tuple(kept for part in that.parts if (kept := _without(part, is_dropped)))
         return replace(that, parts=parts) if parts else None
     if isinstance(that, Not):
-        return that if _without_versions(that.inner) == that.inner else None
+        return that if _without(that.inner, is_dropped) == that.inner else None
+    return None if is_dropped(that) else that
+
+
+def _on_version(that: Is | Named) -> bool:
     bounds = (that.bound, that.where) if isinstance(that, Is) else (getattr(that.predicate, "where", None),)
-    return None if any(bound and bound.fact == "version" for bound in bounds) else that
+    return any(bound and bound.fact == "version" for bound in bounds)
 
 
 def _is_needed(fault: Fault) -> bool:

@@ -8,6 +8,7 @@ from itertools import groupby
 from pydantic import BaseModel
 
 from faults import name_lists
+from faults.control import Control
 from faults.fault import Chosen, Fault
 from faults.fields import Range, Targets
 from faults.quantities import FORMATTERS
@@ -138,7 +139,7 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
     The details are its twins (second nodes with a validator's keys), its own schedule if it has one
     (``timed``), or its random values. A Chaos Toolkit activity has no targets, and so no lines.
     """
-    if occurrence.fault.toolkit_activity() or occurrence.fault.overload():
+    if occurrence.fault.toolkit_activity() or occurrence.fault.overload() or occurrence.kind == Control.kind:
         return []
     lines = _describe_sides(occurrence.chosen, plan)
     if twins := occurrence.fault.twin_pairs(plan.nodes):

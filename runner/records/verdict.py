@@ -24,6 +24,8 @@ SCHEMA = 0
 Outcome = Literal["held", "violated", "inconclusive"]
 ExpectationResult = Literal["held", "violated", "unknown"]
 
+CONTROL = "control"
+"""The kind of a step that injects nothing."""
 ACTIONS = ("activity", "request", "overload")
 """The kinds of steps that only run something, and so have no effect to verify or heal."""
 
@@ -189,6 +191,7 @@ class FaultVerdict:
 
     name: str
     kind: str
+    """The kind of fault, or ``control`` for a step that injects nothing, and so needs no evidence."""
     targets: tuple[str, ...]
     intervals: tuple[Interval, ...] = ()
     ended_by: Literal["plan", "abort", "lease", "run_end"] = "plan"

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree as ET
 
+from runner.records.verdict import CONTROL
 from runner.reports.digest import comparisons
 from runner.reports.digest.gaps import unknown_item
 from runner.reports.digest.gate import gate_digest, trial_items, trial_name
@@ -186,7 +187,9 @@ def _fault_case(suite: str, row: Mapping[str, Any]) -> ET.Element:
         for item in row.get("evidence", ())
     ]
     name = f"{row['name']} ({row.get('kind')}) took effect and is gone"
-    if row.get("kind") == "activity":
+    if row.get("kind") == CONTROL:
+        name = f"{row['name']} (control) injected nothing"
+    elif row.get("kind") == "activity":
         name = f"{row['name']} (activity) ended without an error"
         problems = [str(row.get("reason") or "the activity's result is unknown")] if problems else []
     message = "; ".join(problems)

@@ -15,7 +15,7 @@ from faults.conditions.ports import PortCut
 from runner.evidence.observed.process_index import Crash
 from runner.predicates.probe import shown
 from runner.records.events.run import ActivityEvent
-from runner.records.verdict import ACTIONS
+from runner.records.verdict import ACTIONS, CONTROL
 from runner.reports.formatting import Paint, clean, count, format_duration, format_names
 from runner.reports.run_state import Cuts, RunState
 from runner.verification.activities import describe_activity
@@ -568,6 +568,8 @@ def _describe_step(step: Event, state: RunState) -> str:
     Examples: ``partition: a = n1–n4, b = n5–n8``; ``isolate n3: rest = n1 n2``; ``kill n3``.
     """
     kind = str(step.get("text") or step.get("kind", ""))
+    if step.get("kind") == CONTROL:
+        return "a control, which injects nothing"
     if "undisturbed" in step.get("claims", ()):
         return f"{kind}, skipped in this control trial"
     if step.get("kind") == "activity":

@@ -12,6 +12,7 @@ from typing import Any
 
 from faults.voting import Voting
 from runner.evidence.observed.graph_algorithms import Reach, as_reach, reach_components
+from runner.records.verdict import CONTROL
 from runner.reports.formatting import fault_label, format_duration, format_recovered, wrap
 from runner.reports.run_state import RunState
 from runner.reports.svg_canvas import LEFT, RIGHT, WIDTH, Canvas, escape_svg
@@ -163,7 +164,7 @@ def _draw_fault_interval(canvas: Canvas, fault: Mapping[str, Any], interval: Map
     title = f"{fault['name']}: applied from {format_duration(start)} to {format_duration(end)}"
     canvas.bar(start, end, y=canvas.y + 4, height=13, kind="fault", title=title)
     effective_s = interval.get("effective_s")
-    if effective_s is not None:
+    if effective_s is not None and fault["kind"] != CONTROL:
         canvas.bar(effective_s, active_until, y=canvas.y + 7, height=7, kind="force", title="verified active")
 
 

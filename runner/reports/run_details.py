@@ -8,7 +8,7 @@ from typing import Any
 
 from runner.evidence.findings.evidence import Coverage
 from runner.evidence.findings.share import names
-from runner.records.verdict import ACTIONS
+from runner.records.verdict import ACTIONS, CONTROL
 from runner.reports.blind_spots import sections
 from runner.reports.formatting import (
     Paint,
@@ -125,6 +125,8 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
     ``row`` is the fault's entry in the verdict. Its ``effective`` is None unless the effect was verified or
     disproved, and it has no ``intervals`` if the fault never began.
     """
+    if row.get("kind") == CONTROL:
+        return ("nothing injected", "dim"), ("–", "dim")
     is_action = row.get("kind") in ACTIONS
     if is_action and row.get("effective") is None and row.get("intervals"):
         # It began but did not succeed. For these steps, ``healed`` means only that they ended. Their effects

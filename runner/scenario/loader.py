@@ -17,8 +17,10 @@ from runner.networks.base import Missing
 from runner.scenario.document import overrides, parameters, secrets, yaml_parser
 from runner.scenario.document.chaostoolkit_settings import is_toolkit_syntax
 from runner.scenario.document.corrections import root_causes
+from runner.scenario.document.empty_groups import drop_empty_groups
 from runner.scenario.document.file_kinds import is_gate
 from runner.scenario.document.guesses import rewrites
+from runner.scenario.document.labelled_values import insert_labelled_values
 from runner.scenario.document.nesting import nesting_hint
 from runner.scenario.model import Network, Scenario
 from runner.scenario.networks import discovery
@@ -87,6 +89,7 @@ def load(
         sets=sets,
         network=str(network) if network is not None else None,
     )
+    insert_labelled_values(assembled, params or {})
     params, secret_values = secrets.conceal(assembled, params or {})
     origin = _pop_origin(assembled)
     # Only a file with secrets is parsed again.
@@ -237,6 +240,7 @@ def _validate_plain(
         return None, report
     substitution = _build_substitution(assembly, params, report)
     data = substitution.document(document.data)
+    drop_empty_groups(data, document)
     report.note = partial(_value_hint, data, substitution)  # appended to each later message
     _report_unused(assembly, substitution, report)
     report_null_values(data, (), report)
@@ -322,6 +326,8 @@ def _build_substitution(
         unescaped,
         report,
         _parameter_texts(assembly, params, values),
+        used=assembly.indirectly_used & unescaped.keys(),
+        labelled=assembly.labelled,
         is_network_swapped=assembly.swapped,
         reported_names={
             name
@@ -338,7 +344,7 @@ def _unescape_dollars(value: Any) -> Any:
 def _parameter_value_problem(name: str, value: Any) -> str:
     """Return why a value is not valid for the parameter ``name``, or "" if it is valid."""
     if isinstance(value, dict):
-        return f"parameter '{name}' must be one value, not a mapping"
+        return f"parameter '{name}' must be one value, not a mapping: label such values in 'sweep'"
     # Look for ``$name`` or ``${name}``; ``$$`` is an escaped dollar sign.
     if isinstance(value, str) and re.search(r"\$[a-z{]", value.replace("$$", "")):
         return f"parameter '{name}' cannot refer to another parameter: write its value"

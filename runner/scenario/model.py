@@ -458,6 +458,7 @@ class Scenario:
     and awaits nothing for them, and they have a result only if they do not hold.
     """
     recovery: Duration | None = field(default=None, kw_only=True)
+    duration: Duration | None = field(default=None, kw_only=True)
     watch: Duration | None = field(default=None, kw_only=True)
     waive: tuple[Waiver, ...] = field(default=(), kw_only=True)
     derived: Derived = field(default=Derived(), kw_only=True)
@@ -467,6 +468,11 @@ class Scenario:
     def explicit(self) -> tuple[Expectation, ...]:
         """The expectations that the author wrote."""
         return tuple(one for one in self.expect if not one.standard)
+
+    @property
+    def duration_s(self) -> float:
+        """The timeline time before which the run does not end; 0 without ``duration``."""
+        return self.duration.seconds(self.network.units) if self.duration else 0.0
 
     @property
     def has_standard_recovery(self) -> bool:

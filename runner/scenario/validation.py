@@ -48,9 +48,11 @@ from runner.scenario.networks.node_variables import check_snapshots, check_templ
 from runner.scenario.networks.versions import check_upgrades
 from runner.scenario.problems import Loc, Report, misspelt
 from runner.scenario.resolved_keys import OPTIONAL, RESOLVED, SEED_NAMES, STANDARD
+from runner.scenario.timeline.controls import with_controls
 from runner.scenario.timeline.steps import ParsedStep, read_step
 from runner.scenario.timeline.target_checks import check_choices, node_infos
 from runner.scenario.timeline.timing_checks import check_phases, check_times
+from runner.scenario.timeline.trial_length import check_length
 from runner.scenario.timeline.twin_steps import check_twins, with_twin_keys
 from runner.scenario.workloads.workload_checks import (
     check_availability,
@@ -135,7 +137,9 @@ class Checker:
 
         check_definitions(self.context, report_unused=not self.origin)
         check_mentions(names, self.context)
-        check_times(parsed_steps, names, limits, self.context)
+        times = check_times(parsed_steps, names, limits, self.context)
+        if top and not self.origin:
+            check_length(top, times, expectations, names.units, self.report)
         check_phases(expectations, names, self.context)
         check_workload_predicates(workload, self.context)
         check_availability(expectations, workload, self.context)
@@ -231,7 +235,7 @@ class Checker:
             line = lines[index] if index < len(lines) else self.report.value_position(loc).line
             return read_step(raw, loc, step_names[index], index, self.context, line)
 
-        parsed_steps = self._read_list("timeline", read_one)
+        parsed_steps = with_controls(self._read_list("timeline", read_one))
         for parsed in parsed_steps:
             names.steps.setdefault(parsed.name, parsed)
         return parsed_steps
@@ -285,8 +289,9 @@ class Checker:
             value = getattr(limits, key)
             if isinstance(value, Duration):
                 self.context.mention("duration", value, ("limits", key))
-        if top and top.watch:
-            self.context.mention("duration", top.watch, ("watch",))
+        for key in ("duration", "watch"):
+            if length := getattr(top, key, None):
+                self.context.mention("duration", length, (key,))
         return limits
 
     def _read_sweep(self) -> Mapping[str, tuple[str, ...]]:
@@ -365,6 +370,7 @@ class Checker:
             seed=top.seed,
             abort=tuple(aborts),
             limits=limits,
+            duration=top.duration,
             watch=top.watch,
             chaostoolkit=toolkit,
             parameters=values,

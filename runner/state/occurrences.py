@@ -75,8 +75,15 @@ class Occurrence:
         )
 
     @property
+    def is_control(self) -> bool:
+        """Whether it injects nothing, as a fault on zero nodes or a link without any impairment does."""
+        return "undisturbed" in self.claims
+
+    @property
     def disturbances(self) -> tuple[Interval, ...]:
         """The intervals in which it can explain a failure. A new version or node is no lasting fault."""
+        if self.is_control:
+            return ()
         if not self.claims or self.claims - {"version", "started"}:
             return self.intervals
         return tuple(

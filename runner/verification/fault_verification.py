@@ -84,7 +84,7 @@ class Proof:
         sides, unreached = self.occurrence.sides, self.occurrence.unreached if intervals else ()
         return records.FaultVerdict(
             name=self.occurrence.name,
-            kind=self.occurrence.kind,
+            kind=records.CONTROL if self.occurrence.is_control else self.occurrence.kind,
             targets=tuple(node for node in self.occurrence.targets if node not in unreached),
             sides=() if "rest" in sides else tuple(map(len, sides.values())),
             intervals=intervals,

@@ -24,7 +24,8 @@ def required_proofs(scenario: Scenario, proofs: Mapping[str, Proof]) -> Mapping[
         if not (proof.occurrence.kind in kinds or proof.occurrence.step in steps)
         or _may_have_acted(proof, is_declared=proof.occurrence.step in steps)
     }
-    return required or proofs
+    has_fault = any(not proof.occurrence.is_control for proof in required.values())
+    return required if has_fault else proofs
 
 
 def _may_have_acted(proof: Proof, *, is_declared: bool) -> bool:

@@ -1,6 +1,7 @@
 """A two-value sweep on the devnet is run, interrupted, resumed and summarized."""
 
 import csv
+import json
 import os
 
 import pytest
@@ -65,3 +66,33 @@ def test_resuming_a_sweep_rejects_new_settings_and_requires_sweep_json(tmp_path)
     assert (ended.code, "keeps its original settings" in ended.err) == (2, True), str(ended)
     ended = seatrial("sweep", str(tmp_path))
     assert (ended.code, "sweep.json: cannot be read" in ended.err) == (2, True), str(ended)
+
+
+STEPS = """seatrial: 2
+parameters: {fault: control}
+sweep: {fault: {control: none, frozen: {pause: n4, for: 1s}}}
+duration: 9s
+network: {driver: local, quorum: 1/2, nodes: {count: 4, use: devnet, layer: 200ms}}
+timeline: [{at: 500ms, for: 2s, fault: $fault}]
+expect: [{after: fault, within: 3s, hold: 1s, that: {up: {of: fault}}, name: back}]
+"""
+
+
+def test_a_control_claims_no_fault_and_lasts_as_long_as_a_fault(tmp_path):
+    (file := tmp_path / "steps.yaml").write_text(STEPS)
+    out = tmp_path / "runs"
+    ended = seatrial(
+        "sweep", str(file), "--times", "1", "--brief", "-j", "2", "--out", str(out), "--json", within_s=240
+    )
+    assert ended.code == 0, str(ended)
+    verdicts = {}
+    for run in out.glob("*/trials/*/"):
+        verdict = json.loads((run / "verdict.json").read_text())
+        verdicts[verdict["faults"][0]["kind"]] = verdict
+        events = [json.loads(line) for line in (run / "journal.jsonl").read_text().splitlines()]
+        steady, healed = (
+            next(one["t"] for one in events if one["event"] == name) for name in ("steady", "heal")
+        )
+        assert healed - steady >= 9
+    assert {kind: one["verdict"] for kind, one in verdicts.items()} == {"control": "held", "pause": "held"}
+    assert {"back", "available"} <= {one["check"] for one in verdicts["control"]["not_checked"]}

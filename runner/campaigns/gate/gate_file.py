@@ -20,6 +20,7 @@ from runner.campaigns.gate.candidate.gaps import known_gaps
 from runner.campaigns.gate.candidate.installation import candidate_of, on_candidate
 from runner.campaigns.gate.candidate.shared_trials import joined, scenario_names
 from runner.campaigns.gate.candidate.waiver_lists import accepted_differences, place_of
+from runner.campaigns.gate.controls import with_controls_marked
 from runner.campaigns.gate.gate_fields import MAX_GATE_TRIALS, GateFields, ResetFields, SeriesFields
 from runner.campaigns.gate.warnings import warnings
 from runner.campaigns.model import Gate, Reset, Rules, Series
@@ -303,6 +304,7 @@ class _Reader:
                     )
                     return expanded
                 entry_series = expand_sweep(plain_series, sweep) if sweep else [plain_series]
+                entry_series = with_controls_marked(entry_series, scenario, loc, self._report)
                 expanded += self._register_series(entry_series, scenario, loc)
                 if item.trial and not (sweep or self._report.found):
                     self._share_trial(expanded, hosts.setdefault(item.trial, len(expanded) - 1))
@@ -482,7 +484,6 @@ class _Reader:
             shares=shared_network(scenario.network),
             ignores=tuple(one for one in never if one not in checked_predicates(scenario)),
             partial=tuple(one for one in never if one in windowed_predicates(scenario)),
-            has_faults=bool(scenario.timeline),
             is_long=scenario.watch is not None,
             overloads_host=any(step.fault.overloads_host() for step in scenario.timeline),
         )

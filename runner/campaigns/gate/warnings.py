@@ -14,7 +14,7 @@ BRIEF = "recovery windows are NOT watched to their end, so a relapse can be miss
 
 
 def without_faults(series: Iterable[Series]) -> list[str]:
-    """Return a warning if any of the series has an empty timeline."""
+    """Return a warning if any of the series injects nothing."""
     names = [s.name for s in series if not s.has_faults]
     return [f"no fault is injected in {short_list(names)}"] if names else []
 

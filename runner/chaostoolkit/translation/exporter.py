@@ -18,6 +18,7 @@ from runner.chaostoolkit.step_arguments import arguments_of, unescape_dollars
 from runner.chaostoolkit.translation.definitions import inline_definitions, mentions
 from runner.chaostoolkit.translation.omission import Omission
 from runner.chaostoolkit.translation.step_order import in_order, without
+from runner.records.verdict import CONTROL
 from runner.redaction.placeholders import PLACEHOLDER, labels_in, variable_of
 from runner.scenario.document.chaostoolkit_settings import variables
 from runner.scenario.model import Scenario, Step
@@ -44,7 +45,7 @@ def refusal(scenario: Scenario) -> tuple[Step, str] | None:
     waivers = (*scenario.waive, *scenario.network.waive) if scenario.standard or scenario.passive else ()
     waived_targets = {name.partition(".")[0] for waiver in waivers for name in waiver.nodes or ()}
     for step in scenario.timeline:
-        if step.kind in TIMELINE_ONLY:
+        if step.kind in (*TIMELINE_ONLY, CONTROL):
             return step, f"'{step.kind}' has no Chaos Toolkit action: use 'seatrial run'"
         if step.name in waived_targets:
             return step, f"a waiver's 'nodes' cannot name the step '{step.name}' in an experiment: name nodes"

@@ -47,7 +47,7 @@ from runner.records.checks import STANDARD
 from runner.records.standard_checks import NotChecked
 from runner.scenario.checks.standard_checks import StandardChecks
 from runner.scenario.checks.waivers import conditions
-from runner.scenario.model import Scenario
+from runner.scenario.model import Expectation, Scenario
 from runner.scenario.observers.observe import facts_of, lacks_verification
 from runner.scenario.standard.conditions import queries_by_group
 from runner.scenario.standard.voting_power import power_facts
@@ -105,7 +105,8 @@ def _of_availability(
         reason += "lengthen that step" if is_long else "give that step 'for: 1.5 failovers'"
         return NotChecked("available", reason, "open_outage")
     # The agents apply and remove a fault slightly later than planned.
-    undisturbed = _times(untriggered, index).grow(RESOLUTION_S, RESOLUTION_S)
+    controls = Spans((one.start, one.end or inf) for one in index.occurrences.values() if one.is_control)
+    undisturbed = (_times(untriggered, index) | controls).grow(RESOLUTION_S, RESOLUTION_S)
     undisturbed -= _times(index.occurrences.keys() - untriggered, index)
     if any(one.confirmed and one.confirmed not in undisturbed for one in passes):
         return None
@@ -141,6 +142,14 @@ def unfinished_starts(index: JournalIndex, memory: FactHistory) -> Iterator[NotC
         if late := [node for node in fault.targets if memory.started_up(node, fault.start, end) > end]:
             reason = f"{names(late, 3)} restarted under '{fault.name}', and did not come up while it lasted"
             yield NotChecked("start-up", reason, "left_out")
+
+
+def of_control_targets(
+    written: Iterable[Expectation], judged: Collection[Expectation]
+) -> Iterator[NotChecked]:
+    """Yield the ``written`` expectations that were not ``judged`` in full."""
+    for expectation in (one for one in written if one not in judged):
+        yield NotChecked(expectation.name, "a control has no targets to check", "left_out")
 
 
 def unused_facts(scenario: Scenario, checks: StandardChecks) -> Iterator[NotChecked]:

@@ -53,9 +53,16 @@ class StandardFrame(NamedTuple):
 
 
 def fault_groups(ends: Iterable[tuple[Occurrence, float | None]]) -> list[FaultGroup]:
-    """Group the faults that have begun, each given with its real end, or None if it has not ended."""
+    """Group the faults that have begun, each given with its real end, or None if it has not ended.
+
+    A control that could prolong or weaken the recovery from a real fault is left out.
+    """
     groups: list[FaultGroup] = []
-    for fault, known_end in sorted(ends, key=lambda pair: pair[0].start):
+    begun = sorted(ends, key=lambda pair: pair[0].start)
+    first_real = next((one.start for one, _ in begun if not (one.is_control or one.permanent)), inf)
+    for fault, known_end in begun:
+        if fault.is_control and first_real < (fault.end or inf):
+            continue
         end = inf if known_end is None else known_end
         if not groups or fault.start > groups[-1].end + EDGE_S:
             groups.append(FaultGroup(fault.start, end, fault))

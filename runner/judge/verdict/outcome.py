@@ -17,7 +17,7 @@ from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.seriousness import violation_rank
 from runner.records.time_format import format_measured
-from runner.records.verdict import ACTIONS, ExpectationVerdict, FaultVerdict, Outcome
+from runner.records.verdict import ACTIONS, CONTROL, ExpectationVerdict, FaultVerdict, Outcome
 from runner.state import failed_commands
 from runner.state.index import JournalIndex
 
@@ -153,11 +153,8 @@ def _held_reason(
     index: JournalIndex, expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict]
 ) -> str:
     """Summarize a run that held, and state if it was a control trial without any fault."""
-    # A step that changes nothing, such as a link fault without any impairment, claims "undisturbed".
-    no_ops = {name for name, occurrence in index.occurrences.items() if "undisturbed" in occurrence.claims}
-    injected = [fault for fault in faults if fault.name not in no_ops]
-    requested_as_control = index.header.get("undisturbed")
-    is_control = requested_as_control or (no_ops and not injected)
+    injected = [fault for fault in faults if fault.kind != CONTROL]
+    is_control = index.header.get("undisturbed") or (faults and not injected)
     control_note = ", without any fault" if is_control else ""
     return "; ".join([_held_summary(expectations, injected, control_note), *caveats(index, expectations)])
 
@@ -293,7 +290,7 @@ def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
     """Return the phrases that sum up a held run's steps, such as "2 faults verified and healed"."""
     parts = []
     activity_count = sum(fault.kind == "activity" for fault in faults)
-    proved = [fault for fault in faults if fault.kind not in ACTIONS]
+    proved = [fault for fault in faults if fault.kind not in (*ACTIONS, CONTROL)]
     # A fault without a heal result either is permanent, as planned, or had its heal go unchecked.
     without_heal_result = [fault for fault in proved if fault.healed is None]
     permanent_count = sum(fault.ended_by == "plan" for fault in without_heal_result)

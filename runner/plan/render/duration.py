@@ -46,4 +46,4 @@ def expected_duration_s(plan: Plan, *, brief: bool) -> float:
     end_s = total_s + max([RECOVERY_S, *watched])
     if plan.scenario.watch:
         end_s = max(end_s, watch_opens(plan.scenario, total_s) + HOLD_S, seconds(plan.scenario.watch))
-    return SET_UP_S + end_s
+    return SET_UP_S + max(end_s, plan.scenario.duration_s)

@@ -17,6 +17,7 @@ from faults import voting
 from faults.bounds import compare
 from faults.conditions.condition import node_condition_kinds
 from faults.conditions.versions import Version
+from faults.control import Control
 from faults.fault import ChoiceError, Hit, Pool, Undecided
 from faults.fields import Targets, has_selector
 from faults.model import ClockCondition, NetworkModel, NodeStatus, Status
@@ -111,7 +112,7 @@ def _no_op_faults(plan: Plan) -> Iterator[str]:
     )
     for occurrence in plan.occurrences:
         is_activity = occurrence.fault.beside
-        if is_activity:  # its effect is not modeled
+        if is_activity or occurrence.kind == Control.kind:  # its effect is not modeled, or not intended
             continue
         # A fault with its own schedule, such as churn, can add nodes. Each addition is a span of zero length.
         has_own_schedule = occurrence.fault.timed

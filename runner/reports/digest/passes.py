@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from runner.records.verdict import ACTIONS
+from runner.records.verdict import ACTIONS, CONTROL
 from runner.reports.digest.model import Item, Mark, Record
 from runner.reports.digest.wording import joined, words
 from runner.reports.formatting import count, format_duration, format_limit, format_names, format_recovered
@@ -17,7 +17,7 @@ _LASTING = ("upgrade", "start")
 def is_verified(fault: Record) -> bool:
     """Return whether a fault took effect and, unless it is permanent, was healed."""
     is_left = fault.get("healed") is None and fault.get("permanent")
-    return bool(fault.get("effective") and (fault.get("healed") or is_left))
+    return fault["kind"] != CONTROL and bool(fault.get("effective") and (fault.get("healed") or is_left))
 
 
 def fault_items(verdict: Record, *, is_brief: bool) -> list[Item]:
@@ -26,11 +26,15 @@ def fault_items(verdict: Record, *, is_brief: bool) -> list[Item]:
     if not faults:
         return [Item(Mark.SKIPPED, "no fault was injected")]
     if not is_brief or len(faults) == 1:
-        return [Item(Mark.PASSED, f"{_fault(fault)}, {_outcome(fault)}") for fault in faults]
+        return [Item(_mark([fault]), f"{_fault(fault)}, {_outcome(fault)}") for fault in faults]
     by_outcome: dict[str, list[Record]] = {}
     for fault in faults:
         by_outcome.setdefault(_outcome(fault), []).append(fault)
-    return [Item(Mark.PASSED, "; ".join(f"{_steps(own)} {outcome}" for outcome, own in by_outcome.items()))]
+    return [Item(_mark(faults), "; ".join(f"{_steps(own)} {outcome}" for outcome, own in by_outcome.items()))]
+
+
+def _mark(faults: Sequence[Record]) -> Mark:
+    return Mark.SKIPPED if all(fault["kind"] == CONTROL for fault in faults) else Mark.PASSED
 
 
 def _steps(faults: Sequence[Record]) -> str:
@@ -63,6 +67,8 @@ def _duration(interval: Record) -> str:
 def _outcome(fault: Record) -> str:
     if fault["kind"] in ACTIONS:
         return "completed"
+    if fault["kind"] == CONTROL:
+        return "injected nothing"
     if not fault.get("effective"):
         is_partial = any(one.get("agrees") for one in fault.get("evidence", ()))
         return "verified only in part" if is_partial else "never triggered"
@@ -154,4 +160,6 @@ def remainder(verdict: Record) -> list[Item]:
     faults = [fault for fault in verdict.get("faults", ()) if is_verified(fault)]
     parts = [count(held, "other check" if held < len(rows) else "check")] if held else []
     parts += [f"{_steps(faults)} verified"] if faults else []
-    return [Item(Mark.PASSED, "; ".join(parts))] if parts else []
+    controls = [fault for fault in verdict.get("faults", ()) if fault["kind"] == CONTROL]
+    items = [Item(Mark.PASSED, "; ".join(parts))] if parts else []
+    return [*items, Item(Mark.SKIPPED, f"{_steps(controls)} injected nothing")] if controls else items

@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from runner.records.verdict import CONTROL
 from runner.reports.digest.violation import deciding_time
 from runner.reports.formatting import fault_label, format_duration
 from runner.reports.run_chart import interval_ends, recovery_marker, window
@@ -105,7 +106,7 @@ def _fault_row(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
         end, active_until = interval_ends(fault, interval, scale.end_s)
         title = f"applied from {format_duration(start)} to {format_duration(end)}"
         bars.append(scale.bar(start, end, kind="fault", title=title))
-        if effective_s is not None:
+        if effective_s is not None and fault["kind"] != CONTROL:
             bars.append(scale.bar(effective_s, active_until, kind="force", title="verified active"))
         if number == 0:
             first_active = start if effective_s is None else effective_s

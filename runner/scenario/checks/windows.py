@@ -20,6 +20,8 @@ DEADLINE_S = 90.0
 """The recovery deadline of a network whose presets give none."""
 STANDARD_UNITS = {"deadline": DEADLINE_S, "failover": DEADLINE_S / 3}
 """The duration units of format 2, with their lengths until the standard checks are expanded."""
+AFTER_LAST_S = 1.0
+"""Extra observation after the last window, so that the sample at its edge arrives."""
 CHECK_WITHIN_S = 2.0
 """The time that ``Network.expect`` allows after the call if no ``within`` is given."""
 

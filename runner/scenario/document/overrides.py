@@ -42,6 +42,10 @@ class Assembly:
     has_network_workload: bool = False
     """Whether the scenario's ``workload`` has come from its network."""
     lookups: Lookups = field(default_factory=Lookups, kw_only=True)
+    labelled: set[str] = field(default_factory=set, kw_only=True)
+    """The parameters whose values have labels in ``sweep``."""
+    indirectly_used: set[str] = field(default_factory=set, kw_only=True)
+    """Those of them that have been inserted, and the parameters that any of their values uses."""
 
     def problem(self, mark: Position, message: str) -> None:
         """Record a problem at a source position."""
@@ -160,7 +164,7 @@ def _include_network_file(
         network.problems.append(Problem(name, 1, 1, "a network must be a mapping: driver, nodes, …"))
     _report_placeholders(network)
     assembly.document.problems.extend(network.problems)
-    _graft(assembly.document, ("network",), network)
+    graft(assembly.document, ("network",), network)
     assembly.document.keys.setdefault(("network",), position)
     assembly.folder = path.parent
     assembly.network_file = name
@@ -179,7 +183,7 @@ def _report_placeholders(network: Document) -> None:
         network.problems.append(Problem(first.file, first.line, first.column, text))
 
 
-def _graft(document: Document, loc: Loc, inner: Document) -> None:
+def graft(document: Document, loc: Loc, inner: Document) -> None:
     """Insert another document's data and positions at ``loc``, whose parent must exist.
 
     Besides the positions of values and keys, it copies the scalars' source texts and trailing comments
@@ -247,7 +251,7 @@ def _apply_override(assembly: Assembly, text: str) -> None:
     for expanded in _expand_path(assembly.document.data, parts):
         loc = _resolve_path(assembly, expanded, Position(source))
         if loc is not None:
-            _graft(assembly.document, loc, parsed)
+            graft(assembly.document, loc, parsed)
             assembly.document.keys[loc] = Position(source)
             assembly.overridden.append(loc)
 

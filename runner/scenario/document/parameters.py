@@ -6,10 +6,11 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
-from dataclasses import dataclass, field
+from collections.abc import Container, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Any
 
+from faults.fields import NAME
 from runner.limits import MAX_NODES
 from runner.networks import arithmetic, topology
 from runner.networks.deploy.config import VARIABLE as DEPLOYMENT
@@ -24,6 +25,8 @@ _REFERENCE = re.compile(
     r"\$(?:(\$)|(\{(?:[a-z][a-z0-9_.-]*\}|\})?)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?"
 )
 _TOKEN = re.compile(f"{arithmetic.EXPRESSION}|{_REFERENCE.pattern}")
+_NUMBERED_NODE = re.compile(rf"\$\$|\$({NAME})\$(?:({NAME})|\{{({NAME})\}})(?=\.[a-z])")
+"""A variable of the node whose number is a parameter, as in ``$n$size.address``."""
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each", "snapshot"}
     | {"find", "addresses", "data", "log", "send", "read", "cas", "genesis", "deploy", "calls"}
@@ -42,8 +45,8 @@ _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""
 _REQUEST_TEXTS = frozenset({"http", "post", "params", "command", "env", "headers", "login", "token"})
 _CALL_ARGUMENTS = ("height", "key", "key_hex", "key_base64", "number")
-_LABELS = frozenset({"name", "about"})
-_UNSUBSTITUTED = frozenset({"parameters", "sweep"})
+LABELS = frozenset({"name", "about"})
+UNSUBSTITUTED = frozenset({"parameters", "sweep"})
 
 
 def _in_request(loc: Loc) -> bool:
@@ -102,18 +105,32 @@ class Substitution:
     """Whether ``--network`` supplied the network, whose parameters the scenario need not declare."""
     reported_names: set[str] = field(default_factory=set, kw_only=True)
     """The names without a value that already have an error."""
+    labelled: Container[str] = field(default=(), kw_only=True)
+    """The parameters whose value here is only a label."""
 
     def document(self, data: Any) -> Any:
         """Return a copy of the document with all parameters substituted."""
         if not isinstance(data, dict):
             return data
-        self.command_names = names_in_commands(data.get("network"))
+        self.command_names = names_in_commands(self._declarations(data.get("network")))
         result = dict(data)
-        for key in sorted((key for key in data if key not in _UNSUBSTITUTED), key=_LABELS.__contains__):
+        for key in sorted((key for key in data if key not in UNSUBSTITUTED), key=LABELS.__contains__):
             result[key] = self._substitute(data[key], (key,), key in _PER_NODE_SECTIONS, in_command=False)
-            if key not in _LABELS:
+            if key not in LABELS:
                 self.effective = frozenset(self.used)
         return result
+
+    def _declarations(self, network: Any) -> Any:
+        """Substitute the network without reporting problems, because ``count`` decides what ``$n1`` is."""
+        if not isinstance(network, dict):
+            return network
+        silent = replace(
+            self, report=Report(self.report.where), used=set(), came_from={}, reported_names=set()
+        )
+        return network | {
+            key: silent._substitute(network[key], ("network", key), per_node=False, in_command=False)
+            for key in network.keys() & {"nodes", "setup", "participants"}
+        }
 
     def _substitute(self, value: Any, loc: Loc, per_node: bool, in_command: bool) -> Any:
         """Substitute the parameters in a value, recursively.
@@ -156,6 +173,18 @@ class Substitution:
         parameter = full_match[3] if full_match else None  # group 3 is the name after the "$"
         if parameter is not None and parameter in self.values and text == f"${parameter}":
             return self._expand_lone_parameter(parameter, loc, in_command)
+
+        def join_node_name(match: re.Match[str]) -> str:
+            prefix, name = match[1], match[2] or match[3]
+            if name not in self.values or prefix in self.values or prefix in self.command_names:
+                return match[0]
+            self._use(name, loc)
+            return f"${prefix}{self._source_text(name)}" if type(self.values[name]) is int else match[0]
+
+        text = _NUMBERED_NODE.sub(join_node_name, text)
+        if lone := re.fullmatch(arithmetic.EXPRESSION, text):
+            computed = self._substitute_arithmetic(lone["arithmetic"], loc, per_node, in_command)
+            return int(computed) if computed.removeprefix("-").isdecimal() else computed
 
         def expand_token(match: re.Match[str]) -> str:
             # A token is "$(expression)", "$$", "${name}", "${", "$name" or a lone "$".
@@ -205,7 +234,7 @@ class Substitution:
         The value keeps its type. In a command, apart from a JSON payload, it becomes text with escaped dollar
         signs instead. Beyond the size limit, which is reported, the result is an empty string.
         """
-        self.used.add(parameter)
+        self._use(parameter, loc)
         self.came_from[loc] = parameter
         if not self._within_expansion_limit(parameter, loc):
             return ""
@@ -218,25 +247,24 @@ class Substitution:
         return self._source_text(parameter).replace("$", "$$") if in_command else value
 
     def _substitute_arithmetic(self, expression: str, loc: Loc, per_node: bool, in_command: bool) -> str:
-        """Substitute the parameters in ``$(expression)``. The result is computed later, for each node.
+        """Substitute the parameters in ``$(expression)``.
 
-        For example, if the parameter ``step`` is 4, ``$(step*index)`` becomes ``$(4*index)``.
-
-        Arithmetic is valid only in a command of a ``per_node`` section. Anywhere else, or if the expression
-        does not parse, report an error and return the text unchanged.
+        In a command of a ``per_node`` section, the result is computed later, for each node: if the parameter
+        ``step`` is 4, ``$(step*index)`` becomes ``$(4*index)``. Anywhere else, it is computed at once. If the
+        expression is invalid, report an error and return the text unchanged.
         """
 
         def expand_name(match: re.Match[str]) -> str:
             identifier = match[1]
             if identifier not in self.values:
                 return identifier
-            self.used.add(identifier)
+            self._use(identifier, loc)
             if not self._within_expansion_limit(identifier, loc):
                 return "1"  # the limit has been reported; any number avoids a second error about the syntax
             return self._source_text(identifier)
 
         text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", expand_name, expression)  # a name's "$" is optional here
-        tree = arithmetic.parse(text) if per_node and in_command else None
+        tree = arithmetic.parse(text)
         if tree is None:
             message = "'$' is not followed by a name: write $$ for a literal dollar sign"
             hint = ", or integer arithmetic such as $(4*(index-1))" if per_node and in_command else ""
@@ -244,10 +272,24 @@ class Substitution:
                 hint += f"; for the variable, write ${{{expression}}} in quotes"
             self.report.add(loc, message + hint, settle=True)
             return f"$({expression})"
+        if not (per_node and in_command):
+            try:
+                return str(arithmetic.evaluate(tree, {}))
+            except (KeyError, ValueError) as error:
+                reason = f"{error} is not an integer parameter" if isinstance(error, KeyError) else error
+                self.report.add(loc, f"cannot compute '$({expression})': {reason}", settle=True)
+                return f"$({expression})"
         # The remaining names must be node variables. Expanding them reports any that are not.
         for name in arithmetic.variables(tree):
             self._expand_reference(f"${name}", name, loc, per_node, in_command)
         return f"$({text})"
+
+    def _use(self, parameter: str, loc: Loc) -> None:
+        """Record a parameter's use, and report it if a label would stand in for the value."""
+        self.used.add(parameter)
+        if parameter in self.labelled and loc[0] not in LABELS:
+            text = f"'${parameter}' has labelled values, so it cannot be part of a text or of such a value"
+            self.report.add(loc, f"{text}: write it alone, or list its values without labels", settle=True)
 
     def _within_expansion_limit(self, name: str, loc: Loc) -> bool:
         """Add a parameter's size to the total substituted so far; return whether that is within the limit.
@@ -286,7 +328,7 @@ class Substitution:
         suffix = reference[1 + len(name) :]  # the ".part" of "$name.part", if any
         parameter = self._parameter_prefix(name)
         if parameter in self.values:
-            self.used.add(parameter)
+            self._use(parameter, loc)
             self.came_from[loc] = parameter
             value_text = self._source_text(parameter) if self._within_expansion_limit(parameter, loc) else ""
             escaped = value_text.replace("$", "$$") if in_command else value_text

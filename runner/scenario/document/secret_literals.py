@@ -144,7 +144,9 @@ class Concealer:
                 self.parameter(name, item, label_of(label, number), is_secret=is_secret)
                 for number, item in enumerate(value, 1)
             ]
-        if value is None or isinstance(value, bool | dict):
+        if isinstance(value, dict):  # the labelled values of a sweep
+            return self.section(value, (label,))
+        if value is None or isinstance(value, bool):
             return value
         text = value if isinstance(value, str) else text or format_scalar(value)
         if is_secret and names.is_secret("password" if name in self.parameters else name, text):

@@ -39,7 +39,7 @@ def read_sweep(
         if name not in parameters:
             text, remedy = f"there is no parameter '{name}'", "" if parameters else ": the scenario has none"
             report.add(("sweep", name), unknown_name(text, name, parameters, if_none=remedy), key=True)
-        elif not ensure_list(values):
+        elif values in (None, [], {}):
             report.add(("sweep", name), f"'{name}' has no values to sweep: write a list such as [10s, 30s]")
         else:
             values_by_name[name] = _sweep_texts(name, values, words, report)
@@ -53,10 +53,10 @@ def _sweep_texts(name: str, values: Any, source_texts: Mapping[Loc, str], report
         loc: Loc = ("sweep", name, index) if isinstance(values, list) else ("sweep", name)
         text = source_texts.get(loc) or format_scalar(value)
         if value is None or isinstance(value, dict | list):
-            report.add(
-                loc,
-                f"{format_value(value)} is not a valid parameter value: write a single value, such as 10s",
-            )
+            remedy = f"give each value a label, as in {name}: {{LABEL: VALUE, …}}"
+            remedy = "write a single value, such as 10s" if value is None else remedy
+            report.add(loc, f"{format_value(value)} is not a valid parameter value: {remedy}")
+            break
         elif text in texts:
             report.add(loc, f"{format_value(value)} is listed twice")
         texts.append(text)

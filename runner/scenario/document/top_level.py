@@ -31,6 +31,7 @@ TOP_KEYS = (
     "timeline",
     "recovery",
     "extra_recovery",
+    "duration",
     "watch",
     "pace",
     "waive",
@@ -69,6 +70,10 @@ class TopFields(StandardFields):
     """Random seed for target selection. ``--seed`` overrides it. Default: random."""
     predicates: str | list[str] | None = None
     """Python files that define custom predicates, relative to the scenario. Requires ``--allow-exec``."""
+    duration: DurationField | None = None
+    """Length of every trial, from its steady state, also with ``--brief``. A trial lasts longer only if a
+    step or a check is still undecided then. Default: the run ends after its last recovery.
+    """
     watch: DurationField | None = None
     """Least duration of the run, from its steady state (format 2). The last recovery is watched for its whole
     deadline, and the check ``stays healthy`` then applies until the end. In a gate, the trial runs beside the

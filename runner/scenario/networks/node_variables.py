@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import random
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -23,6 +23,7 @@ from runner.networks.command_variables import (
     substitute,
 )
 from runner.networks.snapshots import snapshots_of
+from runner.scenario.document.overrides import read_file
 from runner.scenario.document.parse_context import Context
 from runner.scenario.model import Group, Network
 from runner.scenario.networks.groups import ParsedGroup
@@ -84,13 +85,14 @@ def _variables_by_node(network: Network, pool: Pool) -> Mapping[str, Mapping[str
 
 
 def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
-    """Report the template files that a group's ``files`` setting names, but that do not exist.
+    """Report the template files that a group's ``files`` setting names, but that do not exist, or that name
+    a node that does not.
 
     A template's path may contain variables, so it is checked for each node. Only the first missing file of
-    each entry is reported. Nothing is checked if the scenario already has problems, or has set-up steps,
-    which may create templates.
+    each entry is reported. Nothing is checked if the scenario already has problems. With set-up steps, which
+    may create templates, none counts as missing.
     """
-    if context.report.found or network.setup or not any(group.files for group in network.groups):
+    if context.report.found or not any(group.files for group in network.groups):
         return
     all_nodes = {
         node.name: node_variables(node, run="", data="", ports={}, saved={})
@@ -99,14 +101,36 @@ def check_templates(network: Network, groups: Sequence[ParsedGroup], context: Co
     for values in all_nodes.values():
         # These folders exist only at run time. A path that uses them raises UnknownVariable below.
         del values["run"], values["data"]
+    known = {*all_nodes, *(step.save or "" for step in network.setup)}
+    known.update(name for group in network.groups for name in (group.name, *group.lists))
     for parsed, group in zip(groups, network.groups, strict=True):
         for name, source in group.files.items():
             with suppress(UnknownVariable):  # the path is known only during the run
-                paths = (substitute(source, all_nodes[node], all_nodes) for node in group.members)
-                missing_paths = (path for path in paths if not os.path.exists(context.folder / path))
-                if missing := next(missing_paths, None):
-                    text = f"there is no template {format_value(missing)}: give the path of a file"
-                    context.report.add((*parsed.loc, "files", name), f"{text}, not its content")
+                paths = dict.fromkeys(
+                    substitute(source, all_nodes[node], all_nodes) for node in group.members
+                )
+                problems = (_template_problem(path, network, known, context) for path in paths)
+                if problem := next(filter(None, problems), ""):
+                    context.report.add((*parsed.loc, "files", name), problem)
+
+
+def _template_problem(path: str, network: Network, known: Collection[str], context: Context) -> str:
+    """Return what is wrong with a template, or "". ``known`` has the names that it can use."""
+    file = context.folder / path
+    if not (network.setup or os.path.exists(file)):
+        return f"there is no template {format_value(path)}: give the path of a file, not its content"
+    content = read_file(file, path, problems=[]) if os.path.isfile(file) else None
+    first_nodes = {re.sub(r"\d+$", "1", node) for group in network.groups for node in group.members[:1]}
+    for match in _TOKEN.finditer((content or b"").decode(errors="replace")):
+        if (
+            match["part"]
+            and match["name"] not in known
+            and re.sub(r"\d+$", "1", match["name"]) in first_nodes
+        ):
+            return (
+                f"the template {format_value(path)} uses '{match[0]}', but there is no node {match['name']}"
+            )
+    return ""
 
 
 def check_snapshots(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:

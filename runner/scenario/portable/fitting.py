@@ -24,7 +24,7 @@ from runner.scenario.portable.traits import NoDataFolder, Traits, Unsupported
 from runner.scenario.problems import Loc, Report
 from runner.scenario.standard.conditions import declared_blocks, is_offline_copy
 
-BASE_KEYS = ("seatrial", "parameters", "network", "workload", "recovery")
+BASE_KEYS = ("seatrial", "parameters", "sweep", "network", "workload", "recovery")
 """The sections of a scenario from which its ``Traits`` are loaded."""
 
 

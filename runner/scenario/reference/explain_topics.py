@@ -77,7 +77,10 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     ),
     "parameters": (
         "Named values that replace ``$name`` anywhere in the scenario. Override one with ``--param "
-        "NAME=VALUE``. Write ``$$`` for a literal dollar sign.",
+        "NAME=VALUE``. ``$(size-1)`` is integer arithmetic on them. Write ``$$`` for a literal dollar sign. "
+        "If ``sweep`` maps a parameter's labels to values, the parameter is set to a label, and ``$name`` "
+        "alone is that label's value. In a step, ``fault: $name`` adds the value's keys, and the value "
+        "``none`` makes the step a control.",
         ("parameters: {lasting: 30s}", "for: $lasting"),
     ),
     "commands": (

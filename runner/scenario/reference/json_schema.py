@@ -16,6 +16,7 @@ import runner.predicates.predicate
 from faults.fields import BOUND
 from runner.scenario.checks.expectations import PHASES, ExpectationFields
 from runner.scenario.document.chaostoolkit_settings import KEY, ToolkitFields
+from runner.scenario.document.labelled_values import FAULT
 from runner.scenario.document.pydantic_errors import models_in
 from runner.scenario.document.top_level import FORMATS, TOP_KEYS, TopFields
 from runner.scenario.model import Abort, Flap, Is, Roll, Spread, StepFields
@@ -104,6 +105,7 @@ def _top_level_properties(top_schema: Schema, def_names: dict[type[BaseModel], s
     ``top_schema`` covers the simple keys. ``def_names`` gives each model's name in ``$defs``.
     """
     workload = {"$ref": f"#/$defs/{def_names[WorkloadFields]}"}
+    step = {"anyOf": [{"$ref": "#/$defs/step"}, _PARAMETER]}
     overrides = {
         "seatrial": {"enum": list(FORMATS)},
         "parameters": {"type": "object", "additionalProperties": {"not": {"type": "object"}}},
@@ -112,7 +114,7 @@ def _top_level_properties(top_schema: Schema, def_names: dict[type[BaseModel], s
         KEY: {"$ref": f"#/$defs/{def_names[ToolkitFields]}"},
         "workload": {"anyOf": [workload, {"type": "array", "items": workload, "minItems": 1}]},
         "define": {"type": "object", "additionalProperties": _THAT},
-        "timeline": {"type": "array", "items": {"$ref": "#/$defs/step"}},
+        "timeline": {"anyOf": [{"type": "array", "items": step}, _PARAMETER]},
         "expect": {"type": "array", "items": {"$ref": "#/$defs/expectation"}},
         "abort": {"type": "array", "items": {"$ref": f"#/$defs/{def_names[Abort]}"}},
     }
@@ -189,6 +191,11 @@ def _step_schema(fields: Schema, fault_classes: Any, def_names: dict[type[BaseMo
         if cls.momentary:
             choice["properties"] = {"for": False, "until": False}
         choices.append(choice)
+    properties[FAULT] = {
+        **_PARAMETER,
+        "description": "A parameter whose labelled values are faults or steps.",
+    }
+    choices.append({"required": [FAULT]})
     return {
         "description": fields.get("description", ""),
         "type": "object",
@@ -265,4 +272,9 @@ def _needs_parameter_alternative(schema: Schema) -> bool:
     is_non_string_scalar = schema.get("type") in ("integer", "number", "boolean")
     is_constrained = is_non_string_scalar or bool(schema.keys() & {"pattern", "enum", "const"})
     is_format_version = schema.get("enum") == list(FORMATS)  # it cannot be a parameter
-    return is_constrained and schema != _PARAMETER and "anyOf" not in schema and not is_format_version
+    return (
+        is_constrained
+        and not _PARAMETER.items() <= schema.items()
+        and "anyOf" not in schema
+        and not is_format_version
+    )

@@ -28,8 +28,9 @@ class ScenarioFields(PortableFields, TopFields):
     parameters: dict[str, Any] | None = None
     """Named values that replace ``$name`` in the scenario. ``--param`` overrides them."""
     sweep: dict[str, Any] | None = None
-    """Values of each parameter for ``seatrial sweep``, such as ``{lasting: [10s, 30s]}``. ``check`` validates
-    every combination or, above 100, each value with the other parameters at their defaults.
+    """Values of each parameter for ``seatrial sweep``, such as ``{lasting: [10s, 30s]}``, or a mapping of
+    labels to values of any kind (see ``parameters``). ``check`` validates every combination or, above 100,
+    each value with the other parameters at their defaults.
     """
     workload: WorkloadFields | list[WorkloadFields] | None = None
     """Client requests to send during the run."""

@@ -12,6 +12,7 @@ from typing import Any
 
 from faults.fault import ChoiceError, NodeInfo, Pool, Undecided
 from faults.fields import Duration
+from faults.select import impossible_pick
 from runner.networks.base import describe_nodes
 from runner.scenario.document.name_resolution import Names
 from runner.scenario.document.parse_context import Context
@@ -56,6 +57,8 @@ def check_choices(
                 lasting_s=duration_s,
             )
             error_cache[key] = _selection_error(parsed, pool)
+            if not context.plugins.is_resolved:  # a run's stored scenario must stay readable
+                error_cache[key] = error_cache[key] or impossible_pick(parsed.step.fault, pool)
         message = error_cache[key]
         if message is None or report_unknown_spares(parsed, names.groups, context):
             continue

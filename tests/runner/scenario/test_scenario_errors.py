@@ -68,7 +68,6 @@ STEPS = {
     "unknown group": ("{at: 1s, for: 5s, kill: {of: «node}}", "did you mean 'nodes'?"),
     "pattern that fits nobody": ("{at: 1s, for: 5s, kill: «v*}", "begins with 'v'"),
     "pattern of another kind": ("{at: 1s, for: 5s, kill: «n?}", "a pattern must be"),
-    "nobody": ("{at: 1s, for: 5s, kill: {pick: «0}}", "rounds to zero nodes"),
     "a share that is nobody": ("{at: 1s, for: 5s, kill: {of: n1, pick: «30%}}", "rounds to zero nodes"),
     "more than there are": ("{at: 1s, for: 5s, kill: {pick: «9}}", "only 5"),
     "everybody by pick": ("{at: 1s, for: 5s, kill: {pick: «5}}", "omit 'pick'"),
@@ -531,7 +530,7 @@ timeline:
   - at: 55s
     for: 5s
   - {at: 60s, for: 5s, clock: {pick: on, offset: 30s, drift: 1e3}}
-  - {at: end of splt + 5s, for: 5s, pause: {of: n77, pick: 0}}
+  - {at: end of splt + 5s, for: 5s, pause: {of: n77, pick: f}}
   - {at: split - 15s, for: 10 blocks, pause: n1}
 expect:
   - {before: yes, that: [connected]}
