@@ -54,6 +54,7 @@ class Pool:
     - ``units``: the length of each protocol unit in seconds.
     - ``lasting_s``: the step's duration (None: until the end of the run).
     - ``graphs``: the live peer graphs. None until the step starts.
+    - ``byzantine``: the nodes that are declared Byzantine so far.
     """
 
     nodes: tuple[NodeInfo, ...]
@@ -67,6 +68,7 @@ class Pool:
     units: Mapping[str, float] = field(default_factory=dict)
     lasting_s: float | None = None
     graphs: GraphReader | None = None
+    byzantine: frozenset[str] = frozenset()
 
     @property
     def names(self) -> tuple[str, ...]:

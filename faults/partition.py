@@ -37,11 +37,13 @@ from faults.graph_targets import minimum_cut
 from faults.model import NetworkModel
 from faults.select import (
     amount_to_count,
+    beside_byzantine,
     by_stake,
     counted,
     describe,
     select,
     selected_layers,
+    shares_f,
     split_proportionally,
 )
 
@@ -317,6 +319,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         eligible = set(candidates)
         shuffled = [n for n in remaining if n in eligible]
         pool.rng.shuffle(shuffled)
+        if shares_f(amount, map(infos.__getitem__, shuffled), pool):
+            return beside_byzantine(amount, [infos[n] for n in shuffled], pool)
         if self.by == "stake" and amount.kind != "count":
             return by_stake(
                 amount, [infos[n] for n in shuffled], pool.participants.stake(candidates), pool.quorum

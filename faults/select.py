@@ -122,9 +122,12 @@ def _pick(
     busy_but_named = [n for n in representatives if busy_nodes_of[n.name] and busy_nodes_of[n.name] <= named]
     pool.rng.shuffle(free)
     pool.rng.shuffle(busy_but_named)
-    candidates = free + busy_but_named
+    candidates = sorted(free + busy_but_named, key=lambda n: n.name in pool.byzantine)
 
-    if isinstance(selector.pick, AnyAmount) and selector.pick.kind == "f":
+    if shares_f(selector.pick, candidates, pool):
+        ranked = _take(selector, candidates, None, pool)
+        chosen = beside_byzantine(selector.pick, [matching[name] for name in ranked], pool)
+    elif isinstance(selector.pick, AnyAmount) and selector.pick.kind == "f":
         voting = participants.stake(name for name in pool.members if name not in pool.absent)
         chosen = by_stake(selector.pick, candidates, voting, pool.quorum) or [
             min(candidates, key=lambda n: n.stake).name
@@ -236,6 +239,36 @@ def by_stake(
     if amount.kind == "majority":
         return _minimal_subset(stakes, is_enough=lambda weight: weight > half)
     return _minimal_subset(stakes, is_enough=lambda weight: weight >= quorum_breaking_stake)
+
+
+def shares_f(amount: Amount, candidates: Iterable[NodeInfo], pool: Pool) -> bool:
+    """Return whether an amount of honest nodes depends on the stake of the Byzantine ones."""
+    has_stake = any(n.stake and n.name in pool.byzantine for n in pool.nodes)
+    return amount.kind in ("f", "f+1") and has_stake and any(n.name not in pool.byzantine for n in candidates)
+
+
+def beside_byzantine(amount: Amount, order: Sequence[NodeInfo], pool: Pool) -> list[str]:
+    """Choose honest nodes that hold ``f`` or ``f+1`` of the stake together with the Byzantine ones.
+
+    Raises ChoiceError if that leaves none, because a fault without a target would test nothing.
+    """
+    members = [name for name in pool.members if name not in pool.absent]
+    total = pool.participants.stake(members)
+    byzantine = pool.participants.stake(name for name in members if name in pool.byzantine)
+    breaking_stake = exact(total) * (1 - threshold(pool.quorum)) - exact(byzantine)
+    stakes = [(n.name, exact(n.stake)) for n in order if n.stake and n.name not in pool.byzantine]
+    if amount.kind == "f":
+        chosen = _subset_below(stakes, breaking_stake)
+    else:
+        chosen = _minimal_subset(stakes, is_enough=lambda weight: weight >= breaking_stake)
+    if not chosen and isinstance(amount, AnyAmount) and stakes:
+        return [min(stakes, key=lambda pair: pair[1])[0]]
+    if not chosen:
+        raise ChoiceError(
+            f"{amount} includes the Byzantine stake ({byzantine:g} of {total:g}), so no matching honest node "
+            "makes it up: add validators, or give a number"
+        )
+    return chosen
 
 
 def _subset_below(stakes: Sequence[tuple[str, Fraction]], limit: Fraction) -> list[str]:

@@ -16,7 +16,6 @@ FEATURE_MODULES = {
     "runner/judge/figures/propagation.py": {"Propagates"},
     "runner/scenario/timeline/twin_steps.py": {"Twins"},
     "runner/scenario/timeline/rollbacks.py": {"Upgrade"},
-    "runner/scenario/checks/waivers.py": {"Twins"},
     "runner/scenario/networks/versions.py": {"Upgrade"},
 }
 """Modules that implement a feature of one class, and select its instances."""

@@ -44,6 +44,9 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
         "units": dict(scenario.network.units),
         "versions": {"seatrial": runner.__version__},
     }
+    byzantine = {node for group in scenario.network.groups if group.byzantine for node in group.members}
+    for node in (node for node in fields["nodes"] if node["name"] in byzantine):
+        node["byzantine"] = True
     if scenario.plugins:
         fields["plugins"] = [plugin._asdict() for plugin in scenario.plugins]
     return {**fields, "undisturbed": True} if scenario.undisturbed else fields

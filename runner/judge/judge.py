@@ -38,6 +38,7 @@ from runner.judge.standard.omissions import of_control_targets, unfinished_start
 from runner.judge.standard.passive_checks import RecordedDamage, passive_checks
 from runner.judge.standard.standard_frames import StandardFrame, standard_frames
 from runner.judge.standard.switched_off import switched_off
+from runner.judge.verdict import byzantine
 from runner.judge.verdict.causes import as_written
 from runner.judge.verdict.containers import container_failures, excused_incidents, unexcused
 from runner.judge.verdict.failure_context import with_context
@@ -223,6 +224,7 @@ def judge(
     lacking += (one for one in dropped if one.check == "serves")
     lacking += untriggered(proofs, required)
     lacking += of_control_targets(written, scenario.explicit)
+    lacking += byzantine.unchecked(scenario, index)
     lacking += unfinished_starts(index, history.memory) if scenario.standard else ()
     return Verdict(
         seatrial=str(header.get("seatrial", "")),
@@ -256,6 +258,7 @@ def judge(
         duration_s=index.observed_until,
         caveats=tuple(caveats(index, expectations)) if verdict == "held" else (),
         costs=cost_stats(index),
+        byzantine=byzantine.byzantine_since(index),
         comparison=compare(scenario, index, islice(journal, event_count)) if stages and not only else None,
     )
 

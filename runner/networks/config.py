@@ -111,6 +111,10 @@ class DiscoveredGroup(Values):
     """Marks a supporting service, such as a proxy or database. Helpers are not in the graph, the quorum or
     ``nodes``, and ``network.observe`` does not apply to them. Select them by node or group name.
     """
+    byzantine: bool = False
+    """Whether the nodes are Byzantine from the start: they owe no check, their reports are no evidence, and
+    their stake counts against the quorum and ``f``.
+    """
     find: Any
     """Selector for the group's nodes."""
     zone: MetadataSource | None = None

@@ -243,6 +243,7 @@ class Group:
     snapshot: str | None = field(default=None, kw_only=True)
     """The folder of existing data from which a local node starts, with its variables."""
     helper: bool = field(default=False, kw_only=True)
+    byzantine: bool = field(default=False, kw_only=True)
     stop: StopSettings | None = field(default=None, kw_only=True)
     participants: tuple[str, ...] = field(default=(), kw_only=True)
     """The participant of each member; empty unless the group is a layer of ``network.participants``."""

@@ -9,7 +9,8 @@ from faults import voting
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel, Status
 from faults.participants import Participants
-from faults.quorum import exact, is_quorum, threshold
+from faults.quorum import is_quorum
+from runner.plan.byzantine import byzantine_nodes, twin_originals
 from runner.plan.membership import event_of, healthy_model, participants_at, stake_changes
 from runner.plan.model import Plan, PlannedChange, PlannedOccurrence, PlannedPhase, Span
 from runner.plan.spans import round_time
@@ -146,7 +147,7 @@ def phases(plan: Plan) -> list[PlannedPhase]:
 
     Each phase lists its components, which are the connected sets of running nodes, without helpers. A
     component is ``quorate`` if it holds more than the quorum fraction of the stake of all started
-    participants.
+    participants. Nodes that are declared Byzantine give it no vote.
     """
     stake_change_times = {at for at, _, _ in stake_changes(plan)}
     starts = [0.0, *(at for at in sorted({*change_times(plan), *stake_change_times}) if at > 0)]
@@ -162,9 +163,12 @@ def phases(plan: Plan) -> list[PlannedPhase]:
             participants = participants_at(plan, start)
             components_cache = {}  # the cached votes used the old stakes
         running = tuple(name for name in model.running() if name not in helpers)
-        cache_key = running, model.rules
+        byzantine = byzantine_nodes(plan, start)
+        cache_key = running, model.rules, byzantine
         if cache_key not in components_cache:
-            components_cache[cache_key] = _votes_by_component(participants, model, running, original_of)
+            components_cache[cache_key] = _votes_by_component(
+                participants, model, running, original_of, byzantine
+            )
         votes_by_component = components_cache[cache_key]
         total_stake = participants.stake(model.nodes)
         quorate = {
@@ -187,13 +191,17 @@ def phases(plan: Plan) -> list[PlannedPhase]:
 
 
 def _votes_by_component(
-    participants: Participants, model: NetworkModel, running: Sequence[str], original_of: Mapping[str, str]
+    participants: Participants,
+    model: NetworkModel,
+    running: Sequence[str],
+    original_of: Mapping[str, str],
+    byzantine: frozenset[str],
 ) -> dict[frozenset[str], float]:
     """Map each connected set of ``running`` nodes to the stake with which it votes.
 
     ``original_of`` maps each twin to the validator whose keys it has, and with whose stake it votes.
     """
-    voters = voting.voters(participants, model, running)
+    voters = voting.voters(participants, model, running) - byzantine
     return {
         component: participants.stake(original_of.get(name, name) for name in component & voters)
         for component in voting.components(participants, model, running)
@@ -201,32 +209,14 @@ def _votes_by_component(
 
 
 def surviving_stake(plan: Plan, model: NetworkModel, at_s: float) -> tuple[float, float]:
-    """Return the stake of the participants that are still running, and the total stake.
+    """Return the stake of the honest participants that are still running, and the total stake.
 
     A participant stops counting once one of its layers is down.
     """
     participants = participants_at(plan, at_s)
-    alive = (name for name in model.nodes if model.status_of(name).status is not Status.DOWN)
+    honest = set(model.nodes) - byzantine_nodes(plan, at_s)
+    alive = (name for name in honest if model.status_of(name).status is not Status.DOWN)
     return voting.running_stake(participants, alive), participants.stake(model.nodes)
-
-
-def honest_quorum(plan: Plan) -> bool:
-    """Return whether the participants without a twin hold a quorum, and any two quorums share one of them."""
-    participants = plan.participants
-    duplicated = set(participants.whole(twin_originals(plan).values()))
-    honest = participants.stake(name for name in participants.nodes if name not in duplicated)
-    total = participants.stake(participants.nodes)
-    overlap = exact(total) * (2 * threshold(plan.scenario.network.quorum) - 1)
-    return holds_quorum(honest, total, plan) and exact(participants.stake(duplicated)) <= overlap
-
-
-def twin_originals(plan: Plan) -> dict[str, str]:
-    """Map each twin to the validator whose keys it has."""
-    return {
-        twin: original
-        for step in plan.scenario.timeline
-        for twin, original in step.fault.twin_pairs(plan.nodes).items()
-    }
 
 
 def holds_quorum(stake: float, total: float, plan: Plan) -> bool:

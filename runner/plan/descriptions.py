@@ -13,7 +13,7 @@ from faults.fault import Chosen, Fault
 from faults.fields import Range, Targets
 from faults.quantities import FORMATTERS
 from faults.select import describe
-from runner.plan.changes import honest_quorum
+from runner.plan.byzantine import are_tolerated, ever_byzantine, leave_quorum
 from runner.plan.model import Plan, PlannedOccurrence
 from runner.scenario.model import Step
 
@@ -143,7 +143,7 @@ def describe_targets(occurrence: PlannedOccurrence, plan: Plan) -> list[str]:
         return []
     lines = _describe_sides(occurrence.chosen, plan)
     if twins := occurrence.fault.twin_pairs(plan.nodes):
-        return lines + _describe_twins(twins, plan)
+        return [*lines, ", ".join(f"{twin} signs as {name}" for twin, name in twins.items())]
     if occurrence.fault.timed:
         return lines + describe_churn(occurrence)
     return lines + describe_random_values(occurrence.chosen)
@@ -170,19 +170,20 @@ def _describe_sides(chosen: Chosen, plan: Plan) -> list[str]:
     return lines
 
 
-def _describe_twins(twins: Mapping[str, str], plan: Plan) -> list[str]:
-    """List each twin with the validator that it signs as, and say whether safety is still guaranteed.
-
-    The twins of all steps together are compared with f, the Byzantine stake that the quorum tolerates.
-    """
-    if plan.scenario.network.quorum <= 1 / 2:
-        bound = "exceed f: a majority quorum tolerates no double signing"
-    elif honest_quorum(plan):
-        bound = "do not exceed f: safety must hold"
+def describe_byzantine(plan: Plan) -> list[str]:
+    """Name the Byzantine nodes of all groups and steps, and compare their stake with f."""
+    if not (byzantine := ever_byzantine(plan)):
+        return []
+    participants = plan.participants
+    if are_tolerated(plan, byzantine):
+        bound = "does not exceed f: the honest nodes must stay safe and live"
+    elif leave_quorum(plan, byzantine):
+        bound = "exceeds f for double signing: two quorums need not share an honest node"
     else:
-        bound = "exceed f: safety is not guaranteed"
-    pairs = ", ".join(f"{twin} signs as {name}" for twin, name in twins.items())
-    return [pairs, f"the twins {bound}"]
+        bound = "exceeds f: safety is not guaranteed, and the honest nodes hold no quorum"
+    nodes = format_names(node for node in participants.nodes if node in byzantine)
+    stake = f"{participants.stake(byzantine):g} of {participants.stake(participants.nodes):g}"
+    return [f"not checked once declared: {nodes}", f"their stake, {stake}, {bound}"]
 
 
 def describe_churn(occurrence: PlannedOccurrence) -> list[str]:

@@ -18,6 +18,7 @@ from faults.fault import ChoiceError, Chosen, NodeInfo, Pool, Undecided, Unit
 from faults.node_pool import GraphReader
 from runner.networks.baseline_links import LinksError, baseline_rules
 from runner.plan import spans, times
+from runner.plan.byzantine import byzantine_nodes
 from runner.plan.dependencies import step_dependencies
 from runner.plan.membership import absent_nodes, departed_nodes, resolve_takeovers
 from runner.plan.model import NextDraw, OccurrenceIndex, Plan, PlanError, PlannedOccurrence, PlanProblem
@@ -479,6 +480,7 @@ def _node_pool(
         left=departed,
         units=state.units,
         lasting_s=duration_s,
+        byzantine=byzantine_nodes(plan, at_s, state.index),
     )
 
 

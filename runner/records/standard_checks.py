@@ -57,12 +57,13 @@ class NotChecked:
         "unused",
         "left_out",
         "suspected",
+        "byzantine",
     ] = "unobserved"
     """Whether the network file gives the check nothing to examine, the chain stood still although no preset
     says that it may, a fault was never healed, a version was never stopped gracefully, there was an
     outage while faults impaired every quorum, the faults never put the check to the test, a fault ended
-    during an outage, no check uses a declared fact, a check that passed left a part out, or there are signs
-    of damage, but no proof.
+    during an outage, no check uses a declared fact, a check that passed left a part out, there are signs
+    of damage, but no proof, or nodes were Byzantine.
     """
     fact: str = ""
 

@@ -26,7 +26,7 @@ ExpectationResult = Literal["held", "violated", "unknown"]
 
 CONTROL = "control"
 """The kind of a step that injects nothing."""
-ACTIONS = ("activity", "request", "overload")
+ACTIONS = ("activity", "request", "overload", "byzantine")
 """The kinds of steps that only run something, and so have no effect to verify or heal."""
 
 _RECORDS = {
@@ -383,6 +383,8 @@ class Verdict:
     """Each measured fact at the average node, ``before``, ``during`` and ``after`` the faults: a counter's
     gain per second, or else the mean. Only written if any was measured.
     """
+    byzantine: Mapping[str, float | None] = field(default_factory=dict)
+    """Each Byzantine node, and from when it was not checked: null for the whole run. Only written if any."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -401,6 +403,7 @@ class Verdict:
         for stop in plain["stops"]:
             _drop_if_empty(stop, "overdue", "version")
         _drop_if_empty(plain, "not_checked", "switched_off", "waivers", "caveats", "comparison", "costs")
+        _drop_if_empty(plain, "byzantine")
         for expectation in plain["expectations"]:
             _drop_if_empty(expectation, "recovery_range_s", "standard", "source", "hints", "node_versions")
             _drop_if_empty(expectation, "shared_with", "unrecovered_s")

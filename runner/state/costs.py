@@ -32,8 +32,8 @@ class Costs:
         self._times = array("d")
         self._sums = {fact: _Sums() for fact in MEASURED_FACTS}
 
-    def record(self, t: float, sample: Mapping[str, Any], helpers: Container[str]) -> None:
-        """Add a sample."""
+    def record(self, t: float, sample: Mapping[str, Any], ignored: Container[str]) -> None:
+        """Add a sample, without the ``ignored`` nodes."""
         self.has_usage |= "usage" in sample
         elapsed_s = t - self._times[-1] if self._times else 0.0
         self._times.append(t)
@@ -44,9 +44,9 @@ class Costs:
         for fact, rows, index in measurements(sample):
             sums, is_counter = self._sums[fact], fact in COUNTER_FACTS
             for node, row in rows.items():
-                if row is None or (value := row[index]) is None:
+                if node in ignored or row is None or (value := row[index]) is None:
                     sums.values.pop(node, None)
-                elif node not in helpers:
+                else:
                     if is_counter:
                         sums.amounts[-1] += max(0.0, value - sums.values.get(node, value))
                     sums.values[node] = value

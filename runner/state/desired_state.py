@@ -11,6 +11,7 @@ from typing import Any
 from runner.evidence.findings.spans import Span
 from runner.evidence.observed.graph_algorithms import Reach, as_reach, block_of
 from runner.records.events.run import ModelEvent
+from runner.state.byzantine_nodes import ByzantineNodes
 from runner.state.membership import Membership
 
 
@@ -57,6 +58,7 @@ class ModelTimeline:
         self.waiting: frozenset[str] = frozenset()
         """The nodes that do not run until a step starts them."""
         self.membership = Membership()
+        self.byzantine = ByzantineNodes()
         self._change_times: list[float] = []
         self._cuts_by_change: dict[int, tuple[Mapping[str, int], Reach]] = {}
         """Index of a change → its parsed cuts, as cached by ``is_cut``."""
@@ -92,7 +94,8 @@ class ModelTimeline:
     @property
     def version(self) -> tuple[int, ...]:
         """A value that changes whenever the timeline grows."""
-        return len(self.changes), len(self.membership.times), sum(map(len, self._crash_points.values()))
+        crash_points = sum(map(len, self._crash_points.values()))
+        return len(self.changes), len(self.membership.times), crash_points, self.byzantine.revision
 
     def suspensions(self) -> Iterator[tuple[str, Span]]:
         """Yield each pause at a crash point. It lasts for as long as its rule stays unchanged."""

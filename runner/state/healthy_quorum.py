@@ -69,7 +69,8 @@ class HealthyQuorums:
         The nodes in ``without`` count as impaired, like the targets of a running ``request`` step. A Chaos
         Toolkit activity has an unknown effect, so there is no healthy quorum while it runs.
         """
-        start = self._model_timeline.membership.since(t)
+        turned = (since for since in self._model_timeline.byzantine.since.values() if since <= t)
+        start = max([self._model_timeline.membership.since(t), *turned])
         for activity, end in self._activities_started_by(t):
             if end <= t:
                 start = max(start, end)
@@ -98,7 +99,19 @@ class HealthyQuorums:
         """Return the quorum that the faults leave at ``t``, once the nodes that are starting have started."""
         index = self._model_timeline.index(t)
         stopped = frozenset(self._model_timeline.changes[index].status() if index >= 0 else ())
+        stopped |= self._model_timeline.byzantine.at(t)
         return self._cached_period(t, index, stopped, stopped)
+
+    def are_outvoted(self, t: float) -> bool:
+        """Return whether the Byzantine nodes leave the others no quorum at ``t``, even without faults."""
+        line = self._model_timeline
+        if not (byzantine := line.byzantine.at(t)):
+            return False
+        joins, stakes = line.joins(), line.membership.at(t).highest
+        members = [node for node in self._nodes if joins.get(node, -inf) <= t or node in stakes]
+        participants = self._participants.with_stakes(stakes)
+        honest = participants.stake(node for node in members if node not in byzantine)
+        return not is_quorum(honest, participants.stake(members), self._quorum)
 
     def _activities_started_by(self, t: float) -> Iterator[tuple[Occurrence, float]]:
         """Yield each request or Chaos Toolkit activity that started by ``t``, and its end (inf if unknown).

@@ -28,6 +28,7 @@ from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEve
 from runner.records.events.union import typed
 from runner.records.participants import with_stakes
 from runner.scenario.checks.windows import HOLD_S
+from runner.state.byzantine_samples import ByzantineSamples
 from runner.state.desired_state import model_of
 from runner.state.graph_baselines import GraphBaselines
 from runner.state.healthy_quorum import HealthyQuorums
@@ -86,6 +87,8 @@ class History(Timeline):
         self.first_sample: float | None = None
         self._unlocated_nodes = UnlocatedNodes()
         self.memory.states = self._index.states
+        self.memory.byzantine_since = self._index.byzantine.since
+        self._byzantine = ByzantineSamples(self.model_timeline)
         self._nodes = NodeTracker(self.model_timeline, self.memory, self._index.start)
         self._learned_in_steady_state: set[str] = set()
         """The facts whose interval the steady state showed."""
@@ -263,7 +266,8 @@ class History(Timeline):
 
     def _audit(self, event: AuditEvent) -> None:
         """Compare the blocks that were read again at the end with all earlier reports."""
-        fact, nodes = event["fact"], event["nodes"]
+        fact, byzantine = event["fact"], self._index.byzantine.at(event["t"])
+        nodes = {node: audit for node, audit in event["nodes"].items() if node not in byzantine}
         self.memory.audited.add(fact)
         self.memory.record(
             float(event["t"]), [(node, {}, {fact: audit["points"]}) for node, audit in nodes.items()]
@@ -295,7 +299,7 @@ class History(Timeline):
         self.memory.visibility.interrupt(last_sample_at)
         previous_views = self._last_sampled.nodes if self._last_sampled else {}
         nodes = self._nodes.unobserved_views(t, self.roster.names, previous_views)
-        self.snapshot = Snapshot(t, nodes, model=self.model_timeline.state(t))
+        self.snapshot = self._byzantine.masked(Snapshot(t, nodes, model=self.model_timeline.state(t)))
         return self.snapshot
 
     def _sample(self, event: SampleEvent) -> tuple[Snapshot, ...]:
@@ -308,8 +312,9 @@ class History(Timeline):
                 middle_of_gap = t - gap_s / 2
                 snapshots.append(self._unobserved_snapshot(middle_of_gap))
         self._record_sample_time(t)
+        event = self._byzantine.honest_part(event, self._last_sampled)
         self._last_sampled = self._sampled_snapshot(event, t)
-        self.snapshot = self._hide_unreachable(self._last_sampled)
+        self.snapshot = self._byzantine.masked(self._hide_unreachable(self._last_sampled))
         if reported := self._reported.update(self.snapshot.nodes, self.memory.known, t):
             self.snapshot = replace(self.snapshot, reported=reported)
         for baselines, members in self._baselines:

@@ -14,7 +14,7 @@ from runner.evidence.observed.fact_history import Replies, Reply
 from runner.evidence.observed.graph_algorithms import Reach, as_reach
 from runner.evidence.observed.log_index import LOG_EVENTS, LogIndex
 from runner.evidence.observed.node_states import Duty, State
-from runner.evidence.observed.process_index import PROCESS_EVENTS, ProcessIndex
+from runner.evidence.observed.process_index import PROCESS_EVENTS, Crash, ProcessIndex
 from runner.evidence.observed.stops import Stop
 from runner.evidence.observed.visibility import resolution_s
 from runner.records.events import evidence, run, workloads
@@ -23,13 +23,14 @@ from runner.records.events.base import Pairs
 from runner.records.events.observations import FatalLineEvent, SampleEvent
 from runner.records.events.union import EVENTS, kinds, typed
 from runner.records.participants import with_stakes
-from runner.state import probe_kills, workload_reads, workload_writes
+from runner.state import byzantine_events, probe_kills, workload_reads, workload_writes
+from runner.state.byzantine_nodes import ByzantineNodes
 from runner.state.costs import Costs
 from runner.state.desired_state import ModelTimeline, model_of
 from runner.state.failed_commands import FailedCommand, failed_commands
 from runner.state.host_outages import Outages, UnlocatedNodes
 from runner.state.node_timeline import NODE_EVENTS, NodeTimeline
-from runner.state.occurrences import Event
+from runner.state.occurrences import Event, occurrence_of
 from runner.state.process_samples import ProcessSample, ProcessSamples
 from runner.state.timeline import Timeline
 from runner.state.version_periods import VersionPeriods
@@ -141,6 +142,21 @@ class JournalIndex(Timeline):
         """The states of the nodes."""
         return NodeTimeline(self.model_timeline)
 
+    @property
+    def byzantine(self) -> ByzantineNodes:
+        """The nodes that are declared Byzantine."""
+        return self.model_timeline.byzantine
+
+    @property
+    def honest_nodes(self) -> list[NodeInfo]:
+        """The nodes that are neither helpers nor ever Byzantine."""
+        return [node for node in self.nodes if not node.helper and node.name not in self.byzantine.since]
+
+    @property
+    def honest_crashes(self) -> list[Crash]:
+        """The crashes of nodes that were honest at the time."""
+        return [one for one in self.processes.crashes if self.byzantine.is_honest(one.node, one.t)]
+
     def process_samples(self, node: str, since: float = -inf, until: float = inf) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
         regular = self.sampled_processes[node].between(since, until) if node in self.sampled_processes else ()
@@ -149,6 +165,7 @@ class JournalIndex(Timeline):
 
     def settle(self) -> None:
         """Complete the index after the last event, with the results that need the whole journal."""
+        self.byzantine.cancel(lambda step: step.start >= self.closed)
         # Do not assume that a lost node stayed as it was last seen.
         self._drop_unobservable_samples()
         self._end_unobservable_heartbeats()
@@ -220,6 +237,10 @@ class JournalIndex(Timeline):
         """Index one event: add it to the collections for its kind, and call the method ``_KIND``, if any."""
         self.last_t = max(self.last_t, float(event["t"]))
         kind = event["event"]
+        if self.byzantine.since:
+            if (honest := byzantine_events.honest_part(event, self.byzantine, self.loads)) is None:
+                return
+            event = honest
         if kind in LOG_EVENTS:
             self.logs.record(typed(event))
         if kind in PROCESS_EVENTS:
@@ -279,6 +300,7 @@ class JournalIndex(Timeline):
             return  # The judged run had already ended.
         super()._anew(event)
         forgotten = event["forgotten"]
+        self.byzantine.cancel(lambda step: step.name in forgotten and step.start > event["t"])
         self.streams = [
             measurement for measurement in self.streams if measurement.get("trial") not in forgotten
         ]
@@ -291,6 +313,7 @@ class JournalIndex(Timeline):
         ]
 
     def _step(self, event: run.StepEvent) -> None:
+        self.byzantine.record_step(occurrence_of(event))
         # Ignore faults injected into a network that was kept running after the judged run ended.
         if self.end is None:
             super()._step(event)
@@ -326,7 +349,7 @@ class JournalIndex(Timeline):
             if "version" in facts or node in self._version_due:
                 self._record_version(t, node, facts)
         self._record_processes(t, event)
-        self.costs.record(t, event, {node.name for node in self.nodes if node.helper})
+        self.costs.record(t, event, self.byzantine.at(t) | {node.name for node in self.nodes if node.helper})
         self._record_reachability_scan(t, event)
 
     def _record_reachability_scan(self, t: float, event: SampleEvent) -> None:
@@ -483,9 +506,14 @@ class JournalIndex(Timeline):
         return [command.text for command in self.commands if not command.is_pending]
 
     @property
+    def honest_stops(self) -> list[Stop]:
+        """The graceful stops that began while their nodes were honest."""
+        return [one for one in self.processes.graceful_stops if self.byzantine.is_honest(one.node, one.began)]
+
+    @property
     def forced_stops(self) -> list[Stop]:
         """The graceful stops that Seatrial ended with SIGKILL while the run was observed."""
-        forced = (one for one in self.processes.graceful_stops if one.outcome == "forced")
+        forced = (one for one in self.honest_stops if one.outcome == "forced")
         return [one for one in forced if one.is_final or one.end <= self.closed]
 
     @property

@@ -96,6 +96,8 @@ class _Commands:
         for start, end in pairwise([*self.line.membership.times, inf]):
             for node in self.line.membership.at(start).away:
                 self.spans[node, "away"].append((start, end))
+        for node, since in self.line.byzantine.since.items():
+            self.spans[node, "away"].append((since, inf))
 
     def of(self, node: str, what: str) -> Spans:
         return Spans(self.spans.get((node, what), ()))
@@ -162,6 +164,7 @@ class NodeTimeline(NodeStates):
                 name for name, entry in self._entries.items() if entry.get("waits")
             )
             self._line.membership = Membership(participants_of(event))
+            self._line.byzantine.record_header(event)
 
     def record(self, event: Mapping[str, Any]) -> None:
         """Record one of the ``NODE_EVENTS``."""

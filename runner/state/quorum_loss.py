@@ -33,11 +33,12 @@ def without_quorum(line: ModelTimeline, header: RunEvent) -> dict[str, Spans]:
     for change, end in zip(changes, [*(later.done for later in line.changes), inf], strict=True):
         joined = [node for node in participants.nodes if joins.get(node, -inf) <= change.at]
         links, stopped = severed(change.state), _possibly_stopped(change)
-        stake_changes = (t for t in line.membership.times if change.at < t < end)
+        times = sorted([*line.membership.times, *set(line.byzantine.since.values())])
+        stake_changes = (t for t in times if change.at < t < end)
         for start, stop in pairwise([change.at, *stake_changes, end]):
-            members = line.membership.at(start)
-            if stopped or links[1] or members.lowest:
-                for node in _outvoted(participants, joined, stopped, links, members, quorum):
+            members, silent = line.membership.at(start), stopped | line.byzantine.at(start)
+            if silent or links[1] or members.lowest:
+                for node in _outvoted(participants, joined, silent, links, members, quorum):
                     spans[node].append((start, stop))
     return {node: Spans(node_spans) for node, node_spans in spans.items()}
 

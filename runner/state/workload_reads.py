@@ -278,7 +278,7 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
 def _note_disturbed_readers(load: WorkloadHistory, timeline: ModelTimeline, t: float) -> None:
     """Record the readers that need not respond at ``t``, and those whose disk a fault has wiped by then."""
     not_yet_joined = {node for node, joined_at in timeline.joins().items() if joined_at > t}
-    absent = not_yet_joined | timeline.membership.at(t).away  # ``away`` has the nodes that have left
+    absent = not_yet_joined | timeline.membership.at(t).away | timeline.byzantine.at(t)
     load.stopped_readers = frozenset(
         reader for reader in load.readers if reader in absent or timeline.status(t, reader) != "running"
     )

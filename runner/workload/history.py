@@ -200,6 +200,8 @@ class Stream:
     """For each 0.1 s slot since the workload started, whether an acknowledgement arrived."""
     failure_reasons: Counter[str] = field(default_factory=Counter)
     """The counts of refused and indeterminate requests, by reason."""
+    stop: int | None = field(default=None, kw_only=True)
+    """The number of the first request that no longer counts, because the node is Byzantine."""
     _settled: int = 0
 
     def due(self, number: int) -> float:
@@ -209,7 +211,13 @@ class Stream:
     def from_(self, t: float) -> int:
         """Return the number of the first request scheduled at ``t`` or later."""
         # The 1e-6 keeps a rounding error from skipping a request that is scheduled exactly at ``t``.
-        return max(0, ceil((t - self.first) / self.every - 1e-6))
+        number = max(0, ceil((t - self.first) / self.every - 1e-6))
+        return number if self.stop is None else min(number, self.stop)
+
+    def end_at(self, t: float) -> int:
+        """Leave out the requests that are scheduled from ``t`` on, and count the others."""
+        self.stop = max(self.sent, self.from_(max(t, self.first)))
+        return self.stop
 
     def acknowledged_at(self, number: int) -> float:
         """Return the time at which a request was acknowledged."""
@@ -257,7 +265,7 @@ class Stream:
         # ``_settled`` is the request number at which the previous search stopped.
         first_unrecorded = self.outcomes.find(UNRECORDED, self._settled, self.sent)
         self._settled = self.sent if first_unrecorded < 0 else first_unrecorded
-        return self.due(self._settled)
+        return inf if self._settled == self.stop else self.due(self._settled)
 
     def serve(self, since: float, first: int, ms: Sequence[float]) -> None:
         """Mark the 0.1 s slots in which acknowledgements arrived. Slots are counted from the time ``since``.

@@ -16,4 +16,4 @@ timeline:
   - {at: 1s, for: 35s, twins: {of: $validators, spares: spares, keys: [config/priv_validator_key.json]}, name: double}
 expect:
   # Side b has a quorum only if its twins vote.
-  - {during: double, within: 20s, that: {progress: {fact: height, of: double.b, but: spares}}, name: voting}
+  - {during: double, within: 20s, that: {progress: {fact: height, of: double.b}}, name: voting}

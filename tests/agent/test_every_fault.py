@@ -155,7 +155,7 @@ CASES: Mapping[str, Sequence[Case]] = {
 
 STORAGE = {"power_loss", "crash_point", "fsync", "backup", "damage", "interrupt_start"}
 """Faults that need nodes that write data. The tests in ``storage/`` inject them."""
-NOT_AGENT_FAULTS = {"activity", "overload", "request", "twins"}
+NOT_AGENT_FAULTS = {"activity", "byzantine", "overload", "request", "twins"}
 """Steps without an agent mechanism of their own. Twins combine a partition and a start."""
 
 

@@ -26,7 +26,7 @@ FAULTS_BY_TRIAL = {
     "system/test_scenarios.py::*[eclipse]": "eclipse",
     "system/test_admin_requests.py": "request",
     "system/test_chaostoolkit_activities.py::test_probe_that_stops_responding": "activity",
-    "system/test_fault_effects.py::test_a_twins_fault*[peers0-0]": "twins",
+    "system/test_fault_effects.py::test_a_twins_fault*[peers0-0]": "twins byzantine",
     "system/test_fault_effects.py::test_fault_is_not_verified_if": "dns",
     "system/test_lying_agents.py::test_faults_of_an_honest_agent_are": "churn cut link restart start starve",
     "system/test_lying_agents.py::test_faults_of_an_honest_agent_on_attached": "pause reset",

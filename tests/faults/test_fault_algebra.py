@@ -57,6 +57,7 @@ WRITTEN = [
     ("churn", {"leave": 2}),
     ("upgrade", {"pick": 2, "to": "v2"}),
     ("request", {"of": "n1", "http": "/compact"}),
+    ("byzantine", {"of": "n4"}),
     ("twins", {"of": ["n4"], "spares": "miners", "keys": ["key"]}),
     ("overload", "rate"),
     ("activity", {"provider": {"type": "process", "path": "true"}}),

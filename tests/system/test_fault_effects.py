@@ -41,7 +41,9 @@ TWINS = """
   setup: [{of: nodes, run: [touch, $data/key]}]
 limits: {lose_quorum: true, hit: 100%}
 expect: [{always: no_crash}]
-timeline: [{at: 1s, for: 3s, twins: {of: [n1], spares: spare, keys: [key]}, name: double}]
+timeline:
+  - {at: 1s, for: 3s, twins: {of: [n1], spares: spare, keys: [key]}, name: double}
+  - {at: 2s, byzantine: n2}
 """
 TWIN = """
 import socket, sys, time
@@ -81,3 +83,4 @@ def test_a_twins_fault_is_verified_only_if_the_twin_reaches_the_nodes_on_its_sid
     ended = run(scenario(TWINS, network=json.dumps([{"count": 3, "run": ["sleep", "100"]}, spare])))
     assert ended.code == code, str(ended)
     assert missing_evidence(ended) == ({"double": [EFFECT]} if code else {})
+    assert ended.verdict["byzantine"] == pytest.approx({"n1": 1, "n2": 2, "spare": 2}, abs=0.5)

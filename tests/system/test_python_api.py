@@ -50,6 +50,14 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     assert again.to_text() == (run.folder / "verdict.json").read_text()
 
 
+def test_an_injected_step_makes_a_node_byzantine():
+    with seatrial.network({**NETWORK, "nodes": {**NETWORK["nodes"], "count": 4}}) as net:
+        net.inject(byzantine="n4")
+        net.inject(pause="n4")
+        net.expect({"up": {"of": ["n3", "n4"]}}, within="5s")
+    assert (net.run.verdict, list(net.run.result.byzantine)) == ("held", ["n4"])
+
+
 @pytest.mark.core
 def test_failures_raise_typed_errors_and_a_caught_violation_stays_in_the_verdict():
     with seatrial.network(NETWORK) as net:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, kind_of
-from runner.plan.changes import honest_quorum, twin_originals
+from runner.plan.byzantine import are_tolerated, ever_byzantine, twin_originals
 from runner.plan.model import Plan
 
 
@@ -56,7 +56,7 @@ def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
     """
     if plan is None or not twin_originals(plan):
         return ()
-    is_tolerated = honest_quorum(plan) and plan.scenario.network.quorum > 1 / 2
+    is_tolerated = are_tolerated(plan, ever_byzantine(plan))
     return () if is_tolerated else ("more than f twins",)
 
 

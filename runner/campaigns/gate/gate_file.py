@@ -383,6 +383,9 @@ class _Reader:
             self._report.add(loc, "'candidate' needs 'seatrial: 2' in the gate and in its scenarios")
         elif Traits(base).last_versions != Traits(self.base).last_versions:
             self._report.add(loc, "'candidate' needs the same 'versions' in every scenario: pass --network")
+        elif byzantine := next((group.name for group in base.network.groups if group.byzantine), ""):
+            text = f"a gate checks its candidate at every node, but the group '{byzantine}' is Byzantine"
+            self._report.add(("candidate",), f"{text}: declare it in a scenario's own network instead")
         elif not network_support.is_well_formed(content):
             if problems := network_support.load_series(series, self._survey).problems:
                 self._report_scenario_problems(problems, _network_file(series, raw), loc)

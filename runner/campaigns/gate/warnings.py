@@ -49,6 +49,8 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
             yield f"'never' predicate '{name}' is not checked by {', '.join(unchecked_series)}"
         yield from partly_checked(name, gate.series)
     yield from without_faults(gate.series)
+    if byzantine := [name for name, scenario in scenarios.items() if _has_byzantine_nodes(scenario)]:
+        yield f"Byzantine nodes are not checked in {short_list(byzantine)}"
     if gate.brief:
         yield from _brief_warnings(gate)
     # The remaining warnings concern ``slower``, the rule that compares recovery times with a baseline.
@@ -67,6 +69,11 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
             f"'slower' has too few trials of {short_list(with_few_trials)}: "
             f"{outcome}. Set 'times' to {MIN_TRIALS} or more"
         )
+
+
+def _has_byzantine_nodes(scenario: Scenario) -> bool:
+    groups, steps = scenario.network.groups, scenario.timeline
+    return any(group.byzantine for group in groups) or any(step.kind == "byzantine" for step in steps)
 
 
 def _unused_waivers(scenarios: Collection[Scenario]) -> Iterator[str]:

@@ -202,10 +202,12 @@ class _Inspection(Reader):
         super().__init__(directory.journal)
         self.may_have_crashed = self.exited_in_deployment = self.is_damaged = False
         try:
-            processes = index_of(self)[0].processes
-            halts = processes.halts
-            self.may_have_crashed = bool(processes.crashes) or any(
-                not halts.includes(node, t) for node, times in halts.exits.items() for t in times
+            index, _ = index_of(self)
+            halts = index.processes.halts
+            self.may_have_crashed = bool(index.honest_crashes) or any(
+                index.byzantine.is_honest(node, t) and not halts.includes(node, t)
+                for node, times in halts.exits.items()
+                for t in times
             )
             last_line_is_invalid = self.torn
             if last_line_is_invalid:

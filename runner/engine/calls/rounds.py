@@ -59,12 +59,12 @@ class CallRounds:
         if record["event"] == "period":  # these writes met the period's versions, and are final by now
             self._writes_from = record["from"]
         elif record["event"] == "sample" and self._running:
-            self._facts = self._live.watch.facts()
+            self._facts = self._live.watch.honest_facts()
 
     def start(self, step: str | None) -> None:
         """Begin the round that belongs to a step's period, or with None the one before the timeline."""
         live, index = self._live, self._live.watch.history.index
-        self._step, self._began, self._facts = step, live.clock.now(), live.watch.facts()
+        self._step, self._began, self._facts = step, live.clock.now(), live.watch.honest_facts()
         versions = VersionPeriods(index.model_timeline, index.lifecycle_events, index.replacements)
         client = CallClient(live.driver, Path(self._scenario.folder))
         for rounds in self._groups:

@@ -67,7 +67,7 @@ class OverloadSteps:
         except NetworkError as error:
             then({"status": "failed", "why": str(error)})
             return
-        client, facts = CallClient(live.driver, Path(self._scenario.folder)), live.watch.facts()
+        client, facts = CallClient(live.driver, Path(self._scenario.folder)), live.watch.honest_facts()
         if fault.raises == "rate":
             jobs.append(partial(self._reads.rise, agents, client, facts, running, seconds))
         writes = live.loads.latest_writes()
@@ -96,7 +96,7 @@ class OverloadSteps:
                 name=name,
                 running=running,
                 seed=live.loads.seed,
-                height=live.loads.lowest_height(live.watch.facts()),
+                height=live.loads.lowest_height(live.watch.honest_facts()),
                 within_s=workload.load.within.seconds(live.driver.network.units),
             )
             sizes = None if fault.baseline else self._stored.get(workload.load.name)

@@ -83,7 +83,8 @@ class ClaimedPeriod:
         """Return whether an exit counts. All stops of a fault belong to its recovery too."""
         view = self._view
         start = min(view.begun, self.start) if ends_stop and view.phase == "after" else self.start
-        return start <= t <= view.until or (ends_stop and self._has_final_stop(t))
+        is_inside = start <= t <= view.until or (ends_stop and self._has_final_stop(t))
+        return is_inside and t < view.honest_until(self._node)
 
     def _has_final_stop(self, t: float) -> bool:
         """``always`` claims the final stop, which follows it. Waivers split the standard checks' periods."""
@@ -122,6 +123,8 @@ class ClaimedPeriod:
         start, reaction_s = self._forbidden_from() if view.negated else self._required_from(pattern)
         until = self.log_end if is_forbidden else view.until
         for line in memory.logs.lines(self._node, pattern, start, until):
+            if line.end >= view.honest_until(self._node):
+                continue
             if is_forbidden and memory.processes.halts.includes(self._node, line.end, DATING_S):
                 continue  # an old version reports its planned halt as a failure
             resumed = memory.placement.runs_from(self._node, line.start)
@@ -175,5 +178,6 @@ class ClaimedPeriod:
                 and loss.end - next(starts, loss.end) <= _OVERWRITE_NOTICED_S
                 and memory.processes.was_stopped(node, loss.start, LINE_DATING_S)
             )
-            if since <= loss.end and loss.start <= self._view.until and not is_overwritten_at_start:
+            until = min(self._view.until, self._view.honest_until(node))
+            if since <= loss.end and loss.start <= until and not is_overwritten_at_start:
                 yield loss

@@ -86,6 +86,14 @@ class Instant:
             return self.has_deadline and self.since + self.sample_s not in absent
         return node_view.status == "running"
 
+    def honest_until(self, node: str) -> float:
+        """Return when a node ceases to be honest; inf if it never does."""
+        return self.memory.byzantine_since.get(node, float("inf"))
+
+    def is_turning(self, node: str) -> bool:
+        """Return whether a node is Byzantine, or will be by the next sample."""
+        return node in self.now.byzantine or self.honest_until(node) <= self.now.t + self.sample_s
+
     def allows_gaps(self, periods: Iterable[Span]) -> bool:
         """Return whether the periods together fit into the ``missing`` share of the window so far."""
         return Spans(periods).total <= self.missing * (self.now.t - self.since)

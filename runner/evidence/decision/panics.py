@@ -46,7 +46,9 @@ def survived(view: View, node: str, fatal: Sequence[str]) -> Iterator[Line]:
     lines = [line for pattern in (FATAL, *fatal) for line in memory.logs.lines(node, pattern, since, until)]
     reports = [*((one, memory.logs.is_exhaustive) for one in threads), *((one, False) for one in lines)]
     for line, is_thread in sorted(reports):
-        if line.end >= since and not _is_judged_otherwise(view, node, line, is_thread=is_thread):
+        if since <= line.end < view.honest_until(node) and not _is_judged_otherwise(
+            view, node, line, is_thread=is_thread
+        ):
             yield line
 
 

@@ -145,15 +145,22 @@ class View(Instant):
         return branches.possible_fork_depths(self.memory.ledgers["head"], self._running, self.now.t - wait_s)
 
     def targets(self, targets: Targets) -> tuple[str, ...]:
-        """Return the nodes that the target fields select, running or not; all but helpers by default."""
-        if not has_selector(targets):
-            return self.roster.members
-        # ``selected`` has a (condition, node) pair for each node that meets a ``where`` condition.
-        return self.roster.select(targets, lambda node, where: (where, node) in self.selected)
+        """Return the nodes that the target fields select, running or not; all but helpers by default.
+
+        A node that was Byzantine when the window opened is never a target.
+        """
+        nodes = self.roster.members
+        if has_selector(targets):
+            # ``selected`` has a (condition, node) pair for each node that meets a ``where`` condition.
+            nodes = self.roster.select(targets, lambda node, where: (where, node) in self.selected)
+        byzantine = self.memory.byzantine_since
+        return tuple(n for n in nodes if byzantine.get(n, inf) > self.since) if byzantine else nodes
 
     def chosen(self, targets: Targets) -> tuple[str, ...]:
-        """Return the nodes that the target fields select; the running nodes by default."""
-        return self.targets(targets) if has_selector(targets) else self.running()
+        """Return the honest nodes that the target fields select; the running ones by default."""
+        if not has_selector(targets):
+            return self.running()
+        return tuple(n for n in self.targets(targets) if self.is_running(n) or not self.is_turning(n))
 
     def judged(self, targets: Targets) -> tuple[str, ...]:
         """Return the targets that should be running now."""
@@ -241,7 +248,7 @@ class View(Instant):
         ``leader``, the result is ``{"n1": True, "n2": False}``. It is empty if no value identifies a node.
         """
         if fact not in self._named:
-            facts = {n: node.facts for n, node in self.now.nodes.items() if node.answers}
+            facts = {n: node.facts for n, node in self.now.identifiable.items()}
             addresses = {node.name: node.address for node in self.roster.nodes}
             self._named[fact] = resolve_node_reference(fact, facts, addresses)
         return self._named[fact]

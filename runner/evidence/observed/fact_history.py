@@ -165,6 +165,8 @@ class FactHistory:
         """Returns the longest unchanged period with a healthy quorum of each fault in a time range."""
         self.changed_stakes: Callable[[float], Mapping[str, float]] = lambda t: {}
         """Returns the lowest stake that each node may have, if a membership change has touched it."""
+        self.byzantine_since: Mapping[str, float] = {}
+        """Node → when it ceases to be honest. Of its later reports, only logs and exits are recorded."""
         self.proposals = Proposals()
         self.disk_faults: list[tuple[float, float]] = []
         """Those of ``faults`` that may take data from a disk."""

@@ -15,6 +15,7 @@ class State(Enum):
     """The first six states exclude each other. The others can accompany any of them."""
 
     ABSENT = "absent"
+    """Not started yet, no longer a member, or Byzantine."""
     STOPPED = "stopped"
     STOPPING = "stopping"
     STARTING = "starting"

@@ -105,11 +105,18 @@ class Snapshot:
     """How long after ``t`` the nodes may have computed their responses."""
     unattributed: tuple[tuple[str, str], ...] = ()
     """The pairs without an edge that may be connected through a proxy or NAT."""
+    byzantine: Mapping[str, NodeView] = field(default_factory=dict, kw_only=True)
+    """The Byzantine nodes as they describe themselves, which is no evidence. In ``nodes``, they are down."""
 
     @cached_property
     def has_stopped_nodes(self) -> bool:
         """Whether any node is paused, down or starting."""
         return any(node.status != "running" for node in self.nodes.values())
+
+    @property
+    def identifiable(self) -> dict[str, NodeView]:
+        """The nodes that respond, and the Byzantine ones, which honest nodes may name as their leader."""
+        return {name: node for name, node in self.nodes.items() if node.answers or name in self.byzantine}
 
     @cached_property
     def in_grace(self) -> tuple[NodeView, ...]:

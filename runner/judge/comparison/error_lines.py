@@ -46,7 +46,7 @@ class _LineComparison:
     def __init__(self, trial: ComparedTrial) -> None:
         self._trial, index = trial, trial.index
         self._logged = LoggedKinds(trial.events.get("log_kinds", ()), index)
-        self._groups = {node.name: node.group for node in index.nodes if not node.helper}
+        self._groups = {node.name: node.group for node in index.honest_nodes}
         self._stalled = Spans(
             (stall.start - ONSET_S, stall.end + aftermath_s(stall.lost_s))
             for stall in HostStalls.of(index).between(-inf, inf)

@@ -34,7 +34,7 @@ def periods_of(events: Iterable[PeriodEvent | OverloadEvent], index: JournalInde
     periods = []
     for event in events:
         since, until = event["from"], event["t"]
-        ran = {node.name: versions.during(node.name, since, since) for node in index.nodes if not node.helper}
+        ran = {node.name: versions.during(node.name, since, since) for node in index.honest_nodes}
         previous = frozenset(node for node, version in ran.items() if version == "")
         candidate = frozenset(node for node, version in ran.items() if version)
         periods.append(Period(event["step"], since, until, previous, candidate))

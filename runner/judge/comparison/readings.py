@@ -26,7 +26,7 @@ class Readings:
 
     def __init__(self, scenario: Scenario, index: JournalIndex, journal: Iterable[Event]) -> None:
         history = History(index, groups=declarations(scenario.network))
-        nodes = tuple(node.name for node in index.nodes if not node.helper)
+        nodes = tuple(node.name for node in index.honest_nodes)
         self.memory = history.memory
         self.degrees = {node: Series[float]() for node in nodes}
         self._leads = {node: Series[float]() for node in nodes}

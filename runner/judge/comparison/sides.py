@@ -75,7 +75,7 @@ class Pair:
 
 def whole_network(trial: ComparedTrial) -> Pair:
     """Return both versions of all nodes. In periods, that includes the groups that keep their version."""
-    nodes = tuple(node.name for node in trial.index.nodes if not node.helper)
+    nodes = tuple(node.name for node in trial.index.honest_nodes)
     if trial.design == "periods":
         before = tuple(period for period in trial.periods if not period.candidate)
         after = tuple(period for period in trial.periods if period.candidate)

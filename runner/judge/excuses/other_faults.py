@@ -47,7 +47,7 @@ class OtherFaults:
     stopped: frozenset[str] = frozenset()
     """The nodes whose recovery must be seen, and that were stopped after the window's own fault began."""
     later_requests: tuple[Occurrence, ...] = ()
-    """The other requests since the window's own fault began, which may have removed members."""
+    """The other steps since the window's own fault began that may have removed members, or corrupted them."""
     own_targets: frozenset[str] = frozenset()
 
     def with_removals(self, states: NodeStates, opens: float) -> OtherFaults:
@@ -121,7 +121,7 @@ def other_faults(
         tuple(excusing),
         tuple(disturbing),
         frozenset(_stopped(own, others, opens)),
-        later_requests=tuple(fault for fault in later if fault.kind == "request"),
+        later_requests=tuple(fault for fault in later if fault.kind in ("request", "byzantine")),
         own_targets=frozenset(node for fault in own for node in fault.targets),
     )
 

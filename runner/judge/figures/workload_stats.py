@@ -111,7 +111,7 @@ def _longest_node_outage(
     outages = [
         replace(outage, node=stream.node)
         for stream in load.streams.values()
-        if not _is_read_only(stream, index)
+        if stream.stop is None and not _is_read_only(stream, index)
         if (outage := _outage(load, [stream], index, joins.get(stream.node))) is not None
     ]
     longest = max(outages, key=_length_s, default=None)

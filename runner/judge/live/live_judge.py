@@ -121,12 +121,20 @@ class LiveJudge:
         )
 
     def facts(self) -> Mapping[str, Mapping[str, Any]]:
-        """Return each responding node's latest facts, in the form that ``where`` bounds compare."""
+        """Return each responding node's latest facts, in the form that ``where`` bounds compare.
+
+        A Byzantine node has only its identity, by which the honest nodes may name it.
+        """
         snapshot = self.history.snapshot
         if snapshot is None:
             return {}
         view = self._run.timeline_view(snapshot)
-        return {name: comparable(view, name) for name, node in snapshot.nodes.items() if node.answers}
+        return {name: comparable(view, name) for name in snapshot.identifiable}
+
+    def honest_facts(self) -> Mapping[str, Mapping[str, Any]]:
+        """Return ``facts`` without the Byzantine nodes."""
+        byzantine = self.history.snapshot.byzantine if self.history.snapshot else {}
+        return {name: facts for name, facts in self.facts().items() if name not in byzantine}
 
     def possibly_halted(self, is_alive: Mapping[str, bool], *, is_aborted: bool) -> list[str]:
         """Return the live nodes, the furthest behind first; none if the run has gone as expected."""

@@ -32,7 +32,7 @@ class LiveWatch:
         history, scenario = self._run.history, self._run.scenario
         self.opens = watch_opens(scenario, groups[-1].end) if groups else history.zero or 0.0
         self._owed = next(filter(is_watch, scenario.expect), None)
-        if self._owed and groups and self.opens < inf:
+        if self._owed and self.opens < inf:
             self._owed = owed_recovery(self._owed, groups, history.quorums, scenario.network)
 
     def follow(self, event: Event) -> None:

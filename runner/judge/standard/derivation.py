@@ -149,7 +149,7 @@ class Derivation:
                 )
 
     def _unreported(self, group: Group, view: View, waited_s: float, *, is_idle: bool) -> Iterator[str]:
-        queries = () if group.helper or group.waits else queries_of(self._network, group)
+        queries = () if group.helper or group.waits or group.byzantine else queries_of(self._network, group)
         optional = {fact for query in queries if query.protocol for fact in query.protocol.optional}
         must_grow = any(query.protocol and query.protocol.blocks == "always" for query in queries)
         must_grow &= not is_offline_copy(self._network)

@@ -20,6 +20,7 @@
   expectation. A fact that ``without`` drops from a preset has this cause too.
 - ``never_stopped``: A version ran, and no graceful stop of it was seen to end. Add a ``restart`` with
   ``signal: term``.
+- ``byzantine``: These nodes were [Byzantine](../byzantine.md), or the others held no quorum.
 - ``left_out``: A check passed, but without a part, such as [old final blocks](#old-final-blocks). The reason
   names the part.
 """

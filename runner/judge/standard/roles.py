@@ -8,6 +8,7 @@ from dataclasses import replace
 from itertools import dropwhile, pairwise
 from math import inf
 from operator import not_
+from statistics import fmean
 
 from runner.evidence.decision.view import View
 from runner.evidence.observed.proposals import Proposal, turns, unbroken_turns
@@ -78,15 +79,20 @@ class Roles:
                 )
 
     def _stakes(self, view: View) -> dict[str, float]:
-        """Equal powers become stakes of 1, which is the unit of the network's ``operations``."""
+        """Equal powers become stakes of 1, which is the unit of the network's ``operations``.
+
+        A Byzantine node could excuse any halt by claiming more power, so it counts as an average voter.
+        """
         stakes, participants = {}, view.roster.participants
         for group, fact in self._power.items():
             for node in self._groups[group].members:
                 if isinstance(value := view.fact(node, fact), int | float) and 0 <= value < inf:
                     self._reported[node] = float(not value if fact in LEARNER else value)
                 stakes[node] = self._reported.get(node, float(fact in LEARNER))
-        if not (powers := set(stakes.values()) - {0.0}):
+        voters = [stake for node, stake in stakes.items() if stake and node not in view.now.byzantine]
+        if not (powers := set(voters)):
             return {}
+        stakes |= dict.fromkeys(stakes.keys() & view.now.byzantine.keys(), fmean(voters))
         unit = min(powers) if len(powers) == 1 else 1.0
         stakes = {
             node: max(stakes.get(client, 0.0) for client in participants.clients(node)) / unit

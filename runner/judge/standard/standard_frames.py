@@ -29,6 +29,8 @@ from runner.state.index import JournalIndex
 from runner.state.occurrences import Occurrence
 from runner.verification.fault_verification import Proof
 
+_WITHOUT_QUORUM = ("up", "connected")
+
 
 @dataclass
 class FaultGroup:
@@ -83,8 +85,14 @@ def owed_recovery(
 ) -> Expectation | None:
     """Return what must recover from the last of these groups of faults; None if nothing can or has to.
 
-    Under a permanent fault, only a healthy quorum owes a recovery.
+    Under a permanent fault, only a healthy quorum owes a recovery. If the Byzantine nodes leave no quorum,
+    the honest ones owe only what needs none.
     """
+    if network.has_quorum and quorums.are_outvoted(groups[-1].end if groups else -inf):
+        own = (check for check in conditions(expectation) if check.predicate.name in _WITHOUT_QUORUM)
+        expectation = replace(expectation, that=All(tuple(own)))
+    if not groups:
+        return expectation if conditions(expectation) else None
     group = groups[-1]
     faults = [fault for one in groups for fault in one.faults]
     waived = [fault for fault in group.faults if fault.permanent or not is_watch(expectation)]
@@ -146,7 +154,7 @@ def _watch(
 ) -> Iterator[StandardFrame]:
     """Yield the window of ``stays healthy``: the ``run`` after its last deadline, less any overload."""
     quorums = HealthyQuorums(index.header, index, index.model_timeline, index.states)
-    owed = owed_recovery(expectation, groups, quorums, scenario.network) if groups else expectation
+    owed = owed_recovery(expectation, groups, quorums, scenario.network)
     opens = watch_opens(scenario, groups[-1].end) if groups else run.opens
     overloads = Spans((one["from"], one["to"]) for one in index.stalls if one.get("cause") == NEIGHBOUR)
     spans = Spans([(opens, run.closes)] if opens < run.closes else []) - overloads.grow(0.0, MAX_AFTERMATH_S)
@@ -228,11 +236,19 @@ def _recoveries(
             cut_short=frame.cut_short if was_stopped else "",
         )
         is_interrupted = not is_last and until < frame.closes + 2 * frame.stall_s
-        if is_interrupted and _waivers(expectation, groups[number]) - _waivers(expectation, group):
+        if is_interrupted and (cause := _why_owes_less(expectation, group, groups[number], quorums)):
             step, is_interrupted = groups[number].faults[0].step, False
-            remedy = f"start '{step}' later, because a waiver keeps its recovery from deciding for both"
+            remedy = f"start '{step}' later, because {cause} keeps its recovery from deciding for both"
             watched = replace(watched, cut_short=f"'{step}' began", cut_short_remedy=remedy)
         yield StandardFrame(owed, watched, is_interrupted)
+
+
+def _why_owes_less(
+    expectation: Expectation, group: FaultGroup, following: FaultGroup, quorums: HealthyQuorums
+) -> str:
+    if quorums.are_outvoted(following.end) and not quorums.are_outvoted(group.end):
+        return "the Byzantine stake"
+    return "a waiver" if _waivers(expectation, following) - _waivers(expectation, group) else ""
 
 
 def _waivers(expectation: Expectation, group: FaultGroup) -> set[AppliedWaiver]:

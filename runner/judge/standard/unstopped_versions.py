@@ -58,6 +58,7 @@ def unstopped_versions(
             node
             for node in group.members
             if joins.get(node, 0.0) < inf and not is_named(node, group.name, waived)
+            if node not in index.byzantine.since
         ]
         states = [{}, *(change.state for change in index.model_timeline.changes)]
         ran = dict.fromkeys(

@@ -60,7 +60,7 @@ def stop_verdicts(index: JournalIndex, network: Network | None = None) -> Iterat
     """Yield how each graceful stop ended."""
     groups = {node: group for group in (network.groups if network else ()) for node in group.members}
     stalls = HostStalls.of(index)
-    for stop in index.processes.graceful_stops:
+    for stop in index.honest_stops:
         group = groups.get(stop.node) if stop.outcome == "forced" else None
         duration_s, line = stop.end - stop.began if stop.end < inf else None, stop.text or ""
         yield StopVerdict(
@@ -87,7 +87,7 @@ def _is_overdue(stop: Stop, group: Group, network: Network, index: JournalIndex,
 def _crashes(index: JournalIndex) -> Iterator[Incident]:
     """Yield each node's first crash, then the nodes that only exited during their deployment."""
     by_node: dict[str, list[Crash]] = {}
-    for crash in sorted(index.processes.crashes, key=lambda crash: crash.t):
+    for crash in sorted(index.honest_crashes, key=lambda crash: crash.t):
         if crash.t <= index.judged_until:
             by_node.setdefault(crash.node, []).append(crash)
     for node, (first, *later) in by_node.items():
@@ -98,7 +98,7 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
             "crash", at_s, (node,), f"{node} crashed{repeats_text} {when} ({first.how})", first.text
         )
     run_start_s = -index.start  # incident times count from the timeline's start
-    for node in sorted(index.processes.deployment_exits - by_node.keys()):
+    for node in sorted(index.processes.deployment_exits - by_node.keys() - index.byzantine.at(-inf)):
         yield Incident(
             "crash", run_start_s, (node,), f"{node} exited and was restarted during its deployment"
         )

@@ -64,6 +64,12 @@ def _is_unjudgeable(index: JournalIndex) -> bool:
     return index.end is not None and index.end.get("cause") == "unjudgeable"
 
 
+def _has_no_honest_node(index: JournalIndex) -> bool:
+    joins = index.model_timeline.joins()
+    started = (node for node in index.honest_nodes if joins.get(node.name, 0.0) <= index.closed)
+    return bool(index.byzantine.since) and not any(started)
+
+
 def conclude(
     index: JournalIndex,
     expectations: Sequence[ExpectationVerdict],
@@ -79,6 +85,8 @@ def conclude(
     # Only a run that a Chaos Toolkit experiment controls (``led``) may have no expectations.
     if not expectations and not index.header.get("led"):
         unverified.append(NOTHING_EXPECTED)
+    if _has_no_honest_node(index):
+        unverified.append("no honest node was left to check")
     reasons = _ranked_reasons(index, expectations, faults, unverified, containers)
     verdict: Outcome
     if any(result.verdict == "violated" for result in expectations):
@@ -155,8 +163,8 @@ def _held_reason(
     """Summarize a run that held, and state if it was a control trial without any fault."""
     injected = [fault for fault in faults if fault.kind != CONTROL]
     is_control = index.header.get("undisturbed") or (faults and not injected)
-    control_note = ", without any fault" if is_control else ""
-    return "; ".join([_held_summary(expectations, injected, control_note), *caveats(index, expectations)])
+    note = " at the honest nodes" * bool(index.byzantine.since) + ", without any fault" * bool(is_control)
+    return "; ".join([_held_summary(expectations, injected, note), *caveats(index, expectations)])
 
 
 def caveats(index: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> Iterator[str]:
@@ -192,7 +200,9 @@ def gaps(
         "container": containers,
         "forced_stop": index.unaccepted_stops,
         "fault": any(map(_is_unverified, faults)),
-        "expectation": not expectations or any(result.verdict == "unknown" for result in expectations),
+        "expectation": not expectations
+        or any(result.verdict == "unknown" for result in expectations)
+        or _has_no_honest_node(index),
         "stop_condition": any(conditions),
     }
     return tuple(kind for kind, is_present in applies.items() if is_present)
@@ -232,6 +242,7 @@ def remedies(
         **{result.remedy: True for result in expectations if result.remedy},
         **({LET_FINISH: False} if undecided(index) else {}),  # nobody stopped the run
         "make the nodes report the facts that 'abort' and 'until' use": any(unverified),
+        "declare fewer nodes Byzantine": _has_no_honest_node(index),
         "add an expectation under 'expect'": not expectations,
     }
     return tuple(text for text, needed in applies.items() if needed)
@@ -243,7 +254,7 @@ def _unmentioned_crash(index: JournalIndex, reasons: Sequence[str]) -> list[str]
     None is needed if the run held (``reasons`` is empty), or if a reason already quotes the message. Without
     a crash, a running node's fatal line may explain why a trigger was never met.
     """
-    for crash in index.processes.crashes:
+    for crash in index.honest_crashes:
         if crash.quote and crash.t <= index.closed:
             is_quoted = any((crash.text or crash.last_words) in reason for reason in reasons)
             if is_quoted or not reasons:
@@ -266,12 +277,12 @@ def unproved_reason(fault: FaultVerdict) -> str:
 
 
 def _held_summary(
-    expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], control_note: str
+    expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], note: str
 ) -> str:
     """Summarize a held run: its expectations, its faults and its slowest recovery."""
     noun = "check" if any(one.standard for one in expectations) else "expectation"
     subject = f"all {len(expectations)} {noun}s" if len(expectations) > 1 else f"the {noun}"
-    text = (f"{subject} held" if expectations else "nothing was expected") + control_note
+    text = (f"{subject} held" if expectations else "nothing was expected") + note
     text = ", ".join([text, *fault_summary(faults)])
     for phase, noun in (("after", "recovery"), ("during", "failover")):
         timed = [one for one in expectations if one.phase == phase and one.recovery_s is not None]

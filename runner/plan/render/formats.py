@@ -11,6 +11,7 @@ from typing import Any
 from faults.conditions.condition import node_condition_kinds
 from faults.select import describe
 from runner.plan import descriptions, planner, ports, shaping
+from runner.plan.byzantine import ever_byzantine
 from runner.plan.changes import changes, phases
 from runner.plan.membership import participants_at
 from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
@@ -41,6 +42,14 @@ def text(plan: Plan, width: int = 100) -> str:
         ),
         *_section("baseline link conditions", list(_baseline_link_lines(plan, width))),
         *_section("faults and targets", list(_fault_lines(plan, estimated, width))),
+        *_section(
+            "Byzantine nodes",
+            [
+                line
+                for text in descriptions.describe_byzantine(plan_with_estimates)
+                for line in _wrapped(text, "  ", width)
+            ],
+        ),
         *_section("workloads", list(_workload_lines(plan, width))),
         *_section("external programs", list(_program_lines(plan, width))),
         *_section(
@@ -397,6 +406,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
     ``estimated`` has the trials and phases that result if open steps start at their estimated times.
     """
     estimated = estimate(plan)
+    byzantine = ever_byzantine(estimated.plan if estimated.steps else plan)
     predicted = {
         "assumptions": list(estimated.assumptions),
         "trials": [_occurrence_data(occurrence) for occurrence in estimated.occurrences],
@@ -409,6 +419,7 @@ def as_json(plan: Plan) -> dict[str, Any]:
         "nodes": [node.name for node in plan.nodes],
         **({"topology": topology.as_json(plan)} if plan.scenario.network.topology else {}),
         "trials": [_occurrence_data(occurrence) for occurrence in plan.occurrences],
+        **({"byzantine": _in_node_order(byzantine, plan)} if byzantine else {}),
         "workload": [{"load": load.name, "about": load.about} for load in plan.scenario.workload],
         "open": [{"step": step, "waits_for": planner.why_open(plan, step)} for step in plan.open_steps],
         "changes": [

@@ -13,6 +13,7 @@ from faults.fault import Hit
 from faults.traffic_shaping import Shape
 from runner.networks.drivers import is_created, unsupported_conditions
 from runner.plan import times
+from runner.plan.byzantine import byzantine_nodes
 from runner.plan.changes import active_units, change_times, model_at, surviving_stake
 from runner.plan.membership import healthy_model, participants_at, stake_changes
 from runner.plan.model import OccurrenceIndex, Plan, PlannedOccurrence, PlanProblem
@@ -39,6 +40,7 @@ def plan_errors(plan: Plan) -> list[PlanProblem]:
         _blast_radius_exceeded,
         _no_quorum,
         _no_stake,
+        _no_honest_node,
     )
     return [problem for check in checks for problem in check(plan)]
 
@@ -291,6 +293,15 @@ def _no_stake(plan: Plan) -> Iterator[PlanProblem]:
             return
 
 
+def _no_honest_node(plan: Plan) -> Iterator[PlanProblem]:
+    """Report the step after which every node is Byzantine."""
+    members = {node.name for node in plan.nodes if not node.helper}
+    for occurrence in (one for one in plan.occurrences if one.kind == "byzantine"):
+        if members <= byzantine_nodes(plan, occurrence.last_s):
+            yield _problem(plan, occurrence, "this step leaves no honest node to check: target fewer nodes")
+            return
+
+
 def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
     """Report when half of the stake or more is down, unless ``limits.lose_quorum`` is set."""
     if plan.scenario.limits.lose_quorum:
@@ -316,6 +327,7 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
             together = _together_with(kills[:-1])
             is_weighted = set(stake.values()) != {1.0}
             unit = "stake" if is_weighted else plan.participants.noun
+            unit += " honest and" if byzantine_nodes(plan, at) else ""
             yield _problem(
                 plan,
                 kills[-1],

@@ -25,6 +25,7 @@ from faults.name_lists import abbreviate
 from faults.select import select
 from runner.networks.discovery import LIVENESS_LABEL
 from runner.plan import shaping, times
+from runner.plan.byzantine import byzantine_nodes
 from runner.plan.changes import active_units, change_times, holds_quorum, model_at, phases, surviving_stake
 from runner.plan.membership import healthy_model, waiting_nodes
 from runner.plan.model import Plan, PlannedOccurrence, PlannedPhase
@@ -340,8 +341,9 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
         # The active faults that take nodes down. All occurrences with one name have the same fault.
         kills = [name for name in phase.active if "down" in plan.index.by_name(name)[0].fault.claims()]
         if down and kills and not holds_quorum(surviving, total, plan):
+            nodes = "running honest nodes" if byzantine_nodes(plan, phase.start_s) else "running nodes"
             yield (
-                f"{', '.join(kills)}: the running nodes have no quorum during this fault (stake: "
+                f"{', '.join(kills)}: the {nodes} have no quorum during this fault (stake: "
                 f"{surviving:g} of {total:g})"
             )
 

@@ -119,7 +119,7 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
     unobserved = observations.unobserved(view, (where.fact,))
     # The candidates are the nodes that match all other target fields.
     candidates = view.roster.select(targets, complies=lambda _node, _bound: True)
-    for node in candidates:
+    for node in (node for node in candidates if view.honest_until(node) > view.since):
         # A node that a fault has stopped is selected by its last report.
         running = view.is_running(node)
         if running and node in unobserved:
@@ -128,7 +128,7 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
             (outcome, _reason), _distance = examine_fact(view, node, where)
         if cumulative:
             yield (where, node), _ever(view, node, where, outcome)
-        elif running or _may_select_stopped_node(view, node, outcome):
+        elif running or (not view.is_turning(node) and _may_select_stopped_node(view, node, outcome)):
             yield (where, node), outcome
 
 

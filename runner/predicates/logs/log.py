@@ -114,7 +114,7 @@ class Log(NodePredicate, name="log", short="text"):
             elif line_or_gap:
                 nodes[node] = Observed.GAP, line_or_gap.text
                 gaps.append(line_or_gap)
-            else:
+            elif view.negated or view.honest_until(node) > view.now.t:
                 nodes[node] = Observed.MISMATCH, f"did not log {self.pattern!r}"
         without_match = [node for node, (outcome, _) in nodes.items() if outcome is Observed.MISMATCH]
         logged_at, earliest_match_text = min(matches, default=(None, ""))
@@ -170,7 +170,7 @@ def log_gap(view: View, node: str, pattern: str, since: float, *, until: float |
     # reports.
     until = view.until if until is None else until
     required_until = until if logs.complete and until < inf else view.now.t - REPORT_LAG_S
-    if logs.read_until[node] >= required_until:
+    if logs.read_until[node] >= min(required_until, view.honest_until(node)):
         return None
     remedy = "lower the node's log level, and check that its log and its host stay accessible"
     return Gap(f"its log was only read up to {view.at(logs.read_until[node])}", remedy)

@@ -145,6 +145,7 @@ def _gap(view: View, node: str) -> Gap | None:
     """Return the reason why a crash of the node could have been missed, or None if there is none."""
     index = view.memory.processes  # the record of all nodes' process starts and exits
     until = view.now.t if view.until == inf else view.until  # an open-ended window is examined up to now
+    until = min(until, view.honest_until(node))
     if node in index.ambiguous:
         containers = index.ambiguous[node]
         text = f"is one of the containers of its pod ({containers}), but 'find' has no 'container'"

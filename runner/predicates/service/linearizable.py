@@ -128,7 +128,7 @@ def _evidence(
             unit="keys",
         )
     succeeded = [operation for operation in history.operations if operation.outcome == OK]
-    recorded = sum(history.recorded(stream.number) for stream in load.streams.values())
+    recorded = sum(min(history.recorded(stream.number), stream.sent) for stream in load.streams.values())
     sent = sum(stream.sent for stream in load.streams.values())
     unrecorded = Gap(f"{sent - recorded} operations were not recorded", rules.CHECK_AGENT)
     read_times: dict[str, list[float]] = {node: [] for node in load.streams}

@@ -155,7 +155,7 @@ def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span
     for stream in load.streams.values():
         last_sent = stream.due(stream.sent - 1)
         next_due = last_sent + stream.every
-        if next_due + STOPPED_S < required_until:
+        if next_due + STOPPED_S < required_until and stream.sent != stream.stop:
             gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last_sent)} on", CHECK_AGENT))
     for fault in faults_within(view, span):
         requests = load.during[fault]

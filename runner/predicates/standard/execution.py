@@ -162,7 +162,8 @@ def _uncompared(executions: Executions, view: View) -> str:
     if not versions:
         error = _error(executions, DEPLOYMENT) or _error(executions, "eth_getTransactionReceipt")
         return f"no contract ran, so execution was not compared{error}"
-    upgraded = [node for node in view.roster.members if executions.version_of(node, inf, inf) != ""]
+    honest = (node for node in view.roster.members if node not in view.now.byzantine)
+    upgraded = [node for node in honest if executions.version_of(node, inf, inf) != ""]
     if upgraded and not any(
         {(node, ""), (node, executions.version_of(node, inf, inf))} <= versions for node in upgraded
     ):

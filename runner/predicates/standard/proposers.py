@@ -92,7 +92,7 @@ class ProposesAgain(NodePredicate):
 
     def _owing(self, view: View) -> set[str]:
         present = set(self.judged(view)) - duties.without_vote(view)
-        if any(start <= view.now.t < end for start, end in view.memory.faults):
+        if view.now.byzantine or any(start <= view.now.t < end for start, end in view.memory.faults):
             quorum = view.memory.quorum_at(view.now.t)
             present &= set(quorum.healthy if quorum.is_healthy else ())
             present -= set(quorum.delayed)  # a distant validator may miss its turn

@@ -16,8 +16,6 @@ fault active:
 Any other damage is a violation. If another fault overlaps the waived step, name both, as the standard gate
 does for the disk stall that prepares its power loss. ``same_execution`` cannot be dated, so its waiver
 applies only to a trial in which it names every step.
-
-A [twins](../twins.md) step waives the checks of its own validators and twins.
 """
 
 from __future__ import annotations

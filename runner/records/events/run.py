@@ -19,6 +19,7 @@ class Node(TypedDict):
     address: str
     ready: NotRequired[bool]
     helper: NotRequired[bool]
+    byzantine: NotRequired[bool]
     waits: NotRequired[bool]
     grace_s: NotRequired[float]
     participant: NotRequired[str]

@@ -66,7 +66,7 @@ def _duration(interval: Record) -> str:
 
 def _outcome(fault: Record) -> str:
     if fault["kind"] in ACTIONS:
-        return "completed"
+        return "declared" if fault["kind"] == "byzantine" else "completed"
     if fault["kind"] == CONTROL:
         return "injected nothing"
     if not fault.get("effective"):

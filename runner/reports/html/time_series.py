@@ -83,7 +83,7 @@ class Recording:
         """Add a snapshot to the time bucket ``at``."""
         # The time series (tracks) of the requested facts that are known so far.
         requested = {fact: track for fact, track in self._fact_tracks.items() if fact in history.memory.known}
-        self._record_nodes(at, snapshot.nodes, requested)
+        self._record_nodes(at, {**snapshot.nodes, **snapshot.byzantine}, requested)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
         self._record_forks(at, snapshot, history)
@@ -167,7 +167,8 @@ class Recording:
         processes = history.memory.processes
         crashed_nodes = {crash.node for crash in processes.crashes if crash.t <= snapshot.t}
         for name in crashed_nodes & snapshot.nodes.keys():
-            if snapshot.nodes[name].status != "down" and processes.was_stopped(name, snapshot.t, slack_s=0.0):
+            node = snapshot.byzantine.get(name) or snapshot.nodes[name]
+            if node.status != "down" and processes.was_stopped(name, snapshot.t, slack_s=0.0):
                 self.state.record(bucket, name, STATES.index("crashed"))
 
     def _record_derived(self, bucket: int, snapshot: Snapshot, history: History) -> None:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from fnmatch import fnmatchcase
 
 from faults.fields import Targets
-from faults.twins import Twins
 from runner.networks.protocol import Waiver
 from runner.records.checks import STANDARD
 from runner.records.standard_checks import AppliedWaiver
@@ -20,7 +19,6 @@ WHOLE_RUN = frozenset(name for name, row in STANDARD.items() if "steps" not in r
 """The checks that have one window, whatever the steps of their waivers."""
 _UNDATED = frozenset(["same_execution"])
 """Those of them whose failures cannot be traced to a step."""
-_NOT_FOR_TWINS = [name for name, row in STANDARD.items() if row.module and "nodes" in row.waivable_by]
 
 
 def waivers_of(scenario: Scenario) -> tuple[AppliedWaiver, ...]:
@@ -43,7 +41,7 @@ def waivers_of(scenario: Scenario) -> tuple[AppliedWaiver, ...]:
         applied.append(
             AppliedWaiver(waiver.check, waiver.reason, source, steps, nodes, fact, waiver.line or "")
         )
-    return tuple(dict.fromkeys([*applied, *_twin_waivers(scenario.timeline)]))
+    return tuple(dict.fromkeys(applied))
 
 
 def _covered_steps(waiver: Waiver, timeline: Iterable[Step]) -> tuple[str, ...]:
@@ -52,14 +50,6 @@ def _covered_steps(waiver: Waiver, timeline: Iterable[Step]) -> tuple[str, ...]:
 
 def _is_undecidable(waiver: Waiver, timeline: Sequence[Step]) -> bool:
     return waiver.check in _UNDATED and 0 < len(_covered_steps(waiver, timeline)) < len(timeline)
-
-
-def _twin_waivers(timeline: Iterable[Step]) -> Iterator[AppliedWaiver]:
-    for step in timeline:
-        if isinstance(step.fault, Twins):
-            nodes, reason = (*step.fault.of, step.fault.spares), "twins are faulty by design"
-            for check in _NOT_FOR_TWINS:
-                yield AppliedWaiver(check, reason, f"step {step.name}", nodes=nodes)
 
 
 def is_lasting(waiver: AppliedWaiver, timeline: Sequence[Step] = ()) -> bool:

@@ -202,6 +202,7 @@ def _build_group(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
         ready=fields.ready,
         stop=fields.stop,
         helper=fields.helper,
+        byzantine=fields.byzantine,
         waits=fields.waits,
         version=fields.version,
         versions={name: Version.model_validate({}) for name in images},

@@ -112,6 +112,10 @@ class GroupFields(Values):
     ``nodes``, and ``network.observe`` does not apply to them. Select them by node or group name. They do not
     count towards the blast radius, and ``isolate`` and ``eclipse`` cut them off like any other node.
     """
+    byzantine: bool = False
+    """Whether the nodes are Byzantine from the start: they owe no check, their reports are no evidence, and
+    their stake counts against the quorum and ``f``.
+    """
     waits: bool = False
     """Whether the nodes stay stopped until a ``start`` or ``churn`` step starts them."""
     find: FindFields | None = None
@@ -194,7 +198,15 @@ def read_groups(
         text = "every group is a helper: remove 'helper' from the nodes under test"
         context.report.add((*groups[0].loc, "helper"), text, key=True)
         all_members_known = False
+    elif all_are_parsed and not any(map(_may_be_honest, groups)):
+        loc = next(one.loc for one in groups if one.validated and one.validated.byzantine)
+        text = "no honest node is left to check: put the honest nodes in a group without 'byzantine'"
+        context.report.add((*loc, "byzantine"), text, key=True)
     return tuple(groups), all_members_known
+
+
+def _may_be_honest(group: ParsedGroup) -> bool:
+    return group.validated is None or not (group.validated.helper or group.validated.byzantine)
 
 
 def _check_helper(group: ParsedGroup, raw: Mapping[str, Any], context: Context) -> None:
@@ -458,6 +470,7 @@ def _build_group(
         versions=fields.versions,
         waits=fields.waits,
         helper=fields.helper,
+        byzantine=fields.byzantine,
         options={"layer": fields.layer} if fields.layer is not None else {},
         find=fields.find.methods() if fields.find is not None else {},
         addresses=tuple(fields.addresses or ()),

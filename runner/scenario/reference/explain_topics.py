@@ -295,6 +295,7 @@ FAULTS: Mapping[str, str] = {
     "restart": "{at: 10s, restart: nodes, roll: 10s}",
     "start": "{at: 10s, start: joiners}",
     "starve": "{at: 10s, for: 60s, starve: {pick: 33%, cpu: 20%, disk: 1MiB/s}}",
+    "byzantine": "{at: 10s, byzantine: {pick: f}}",
     "twins": "{at: 10s, for: 30s, twins: {of: [n4], spares: spares, keys: [validator.key]}}",
     "upgrade": "{at: 10s, upgrade: {of: nodes, to: v2}, roll: {next: synced, within: 30s}}",
 }

@@ -24,8 +24,9 @@ def named(predicate: Predicate) -> Named:
 
 
 def queries_by_group(network: Network) -> Mapping[str, tuple[Observe, ...]]:
-    """Return the queries of each group that is no helper."""
-    return {group.name: queries_of(network, group) for group in network.groups if not group.helper}
+    """Return the queries of each group that is neither a helper nor Byzantine."""
+    checked = (group for group in network.groups if not (group.helper or group.byzantine))
+    return {group.name: queries_of(network, group) for group in checked}
 
 
 def declared_facts(queries: tuple[Observe, ...]) -> frozenset[str]:
@@ -70,8 +71,9 @@ def stood_still(network: Network, check: str) -> NotChecked:
 
 
 def has_peers(network: Network) -> bool:
-    """Return whether the network may have several nodes, apart from helpers."""
-    return not network.surveyed or sum(len(one.members) for one in network.groups if not one.helper) > 1
+    """Return whether the network may have several honest nodes, apart from helpers."""
+    checked = (group for group in network.groups if not (group.helper or group.byzantine))
+    return not network.surveyed or sum(len(group.members) for group in checked) > 1
 
 
 def is_offline_copy(network: Network) -> bool:

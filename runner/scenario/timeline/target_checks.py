@@ -40,6 +40,7 @@ def check_choices(
         if mention.kind == "target" and _refers_to_step(mention.value, names)
     }
     absent = _never_started(parsed_steps, network)
+    byzantine_groups = {one.name for one in network.groups if one.validated and one.validated.byzantine}
     # Steps with the same fault and duration have the same result, so each is tried once.
     error_cache: dict[tuple[str, str, float | None], str | None] = {}
     for parsed in parsed_steps:
@@ -55,6 +56,7 @@ def check_choices(
                 absent=absent,
                 units=names.units,
                 lasting_s=duration_s,
+                byzantine=frozenset(node.name for node in nodes if node.group in byzantine_groups),
             )
             error_cache[key] = _selection_error(parsed, pool)
             if not context.plugins.is_resolved:  # a run's stored scenario must stay readable

@@ -4,7 +4,7 @@ import pytest
 
 from runner.networks.base import describe_nodes
 from runner.plan.changes import changes, phases
-from runner.plan.descriptions import describe_targets
+from runner.plan.descriptions import describe_byzantine
 from runner.plan.planner import make
 from runner.scenario import load
 
@@ -37,14 +37,14 @@ def test_a_twin_copies_the_keys_of_its_original_and_starts_partitioned_from_it()
 @pytest.mark.parametrize(
     ("old", "new", "quorums", "bound"),
     [
-        ("", "", 1, "do not exceed f"),
-        ("[n4]", "[n3, n4]", 2, "twins exceed f"),
-        ("count: 4", "count: 4, stake: [1, 1, 1, 4]", 2, "twins exceed f"),
+        ("", "", 1, "does not exceed f"),
+        ("[n4]", "[n3, n4]", 2, "exceeds f"),
+        ("count: 4", "count: 4, stake: [1, 1, 1, 4]", 2, "exceeds f"),
     ],
 )
 def test_plan_reports_whether_the_twins_exceed_the_fault_bound_f(old, new, quorums, bound):
     plan = planned(TEXT.replace(old, new))
-    assert bound in describe_targets(plan.occurrences[0], plan)[-1]
+    assert bound in describe_byzantine(plan)[-1]
     assert max(len(phase.quorate) for phase in phases(plan)) == quorums
 
 

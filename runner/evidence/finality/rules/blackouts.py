@@ -164,7 +164,8 @@ def blackouts(view: View, *, with_disk_faults: bool = False) -> Iterator[Blackou
         periods = all_down(view, series)
         unsettled: list[Blackout] = []
         for (start, restarted), (end, _) in pairwise([*periods, (now, now)]):
-            heights = {node: one for node, one in series.items() if one.before(start) is not None}
+            honest = (node for node in series if view.honest_until(node) > restarted)
+            heights = {node: series[node] for node in honest if series[node].before(start) is not None}
             clean = {
                 one.node for one in stops if not one.forced and start - one.limit_s <= one.began <= restarted
             }

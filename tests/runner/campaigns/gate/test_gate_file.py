@@ -130,6 +130,13 @@ def test_gate_warns_if_a_scenario_injects_no_fault_or_omits_a_predicate_of_the_n
     ]
 
 
+def test_gate_warns_that_byzantine_nodes_are_not_checked(read, tmp_path):
+    (tmp_path / "plain.yaml").write_text(
+        SCENARIO.replace("timeline:", "timeline:\n  - {at: 1s, byzantine: n1}")
+    )
+    assert read(gate("[{file: plain.yaml}]")).warnings == ["Byzantine nodes are not checked in split"]
+
+
 def test_unused_network_and_reset_settings_cause_warnings(read):
     found = read(gate(more="network: small.yaml\nreset: {run: [nobody-has-this]}"))
     assert [w.partition(" is not used")[0] for w in found.warnings] == ["'network'", "'reset'"]

@@ -138,6 +138,12 @@ def test_a_role_in_its_own_upgrade_spares_no_node_of_a_candidate_trial(tmp_path)
     assert faults(loaded.scenarios["own"]) == {"upgrade": "upgrade to=new: n1,n2,n3,n4"}
 
 
+def test_the_standard_gate_rejects_a_byzantine_group(tmp_path):
+    nodes = [NODES, {"group": "evil", "run": ["node"], "byzantine": True}]
+    (problem,) = standard_on(tmp_path, COMPLETE | {"nodes": nodes}).problems
+    assert "'evil' is Byzantine" in problem.message
+
+
 def test_a_trial_records_its_role_and_versions(tmp_path):
     gate = standard_on(tmp_path, COMPLETE | {"nodes": NODES}).gate
     trials = remaining_trials(gate, decide(gate, []).tallies, [])
