@@ -152,6 +152,10 @@ class Pair:
             self.sequence = number + 1
             self._expect_next(own, sent, period)
 
+    def _has_resumed(self) -> bool:
+        """Return whether an unreachable pair has a new arrival, on a link that keeps packets in order."""
+        return self.through is False and not self.slack and any(beat.arrived for beat in self.waiting)
+
     def judge(self, own: float, look: Callable[[], None]) -> Iterator[tuple[bool, float | None]]:
         """Evaluate the pending heartbeats, and yield (reachable, since) whenever the reachability changes.
 
@@ -168,7 +172,8 @@ class Pair:
         while self.waiting:
             beat = self.waiting[0]
             if not beat.arrived:
-                if beat.own > overdue_before:  # ``beat.own`` is its send time, excluding stalls
+                # ``beat.own`` is its send time, excluding stalls.
+                if beat.own > overdue_before and not self._has_resumed():
                     return
                 look()
             self.waiting.popleft()
