@@ -345,17 +345,23 @@ class RoundObserver:
             self._send_queries(round_id)
 
     def _start_scan(self, round_id: int) -> None:
-        """Start a reachability scan as a part of this round, unless one is still running."""
+        """Start a reachability scan as a part of this round, unless one is still running.
+
+        A scan across a cut lasts until its timeout. Only the first one delays a sample; the others are
+        reported with the next.
+        """
         if self._is_scanning:
             return
         self._is_scanning = True
-        self._pending_parts += 1
+        is_awaited = not (self._scanner.latest and self._scanner.latest.reach["cut"])
+        self._pending_parts += is_awaited
 
         def on_scan_ended(problem: str | None) -> None:
             self._is_scanning = False
             if problem is not None:
                 self._emit({"event": "problem", "at": monotonic(), "text": f"reachability scan: {problem}"})
-            self._part_done(round_id)
+            if is_awaited:
+                self._part_done(round_id)
 
         self._scanner.scan(
             None,  # all nodes

@@ -303,6 +303,14 @@ def test_address_without_a_route_is_reported_as_unreachable(lab, monitor):
     assert fetch(monitor, "n0", "/", host="192.0.2.1")["why"] == "unreachable"
 
 
+def test_only_the_first_scan_across_a_cut_delays_a_sample(lab, monitor):
+    lab.cut((1, 0))
+    monitor.ask("observe", every=0.6, fetch=[], sweep=True)
+    first, second, third = (monitor.event("sample") for _ in range(3))
+    assert first["reach"]["cut"] == [[1, 0]]
+    assert first["at"] <= first["swept"] == second["swept"] < second["at"] <= third["swept"]
+
+
 def test_samples_report_changes_since_the_previous_sample(lab, monitor):
     start(lab, monitor, 0)
     start(lab, monitor, 1)
