@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from math import inf
+from operator import attrgetter
 from typing import Any
 
 from runner.evidence.findings.spans import Span
@@ -13,6 +14,8 @@ from runner.evidence.observed.graph_algorithms import Reach, as_reach, block_of
 from runner.records.events.run import ModelEvent
 from runner.state.byzantine_nodes import ByzantineNodes
 from runner.state.membership import Membership
+
+_SCHEDULED_AT = attrgetter("scheduled_at")
 
 
 @dataclass(frozen=True)
@@ -60,6 +63,7 @@ class ModelTimeline:
         self.membership = Membership()
         self.byzantine = ByzantineNodes()
         self._change_times: list[float] = []
+        self._by_schedule: list[AppliedState] = []
         self._cuts_by_change: dict[int, tuple[Mapping[str, int], Reach]] = {}
         """Index of a change → its parsed cuts, as cached by ``is_cut``."""
         self._crash_points: dict[str, list[float]] = {}
@@ -74,6 +78,7 @@ class ModelTimeline:
             self._cuts_by_change.clear()
         self.changes.insert(index, change)
         self._change_times.insert(index, change.at)
+        insort(self._by_schedule, change, key=_SCHEDULED_AT)
 
     def add_crash_point(self, t: float, node: str) -> None:
         """Record that a node reached its crash point at ``t``."""
@@ -139,8 +144,10 @@ class ModelTimeline:
 
     def near(self, asked: float, slack: float = 0.05) -> AppliedState | None:
         """Return the network change scheduled closest to the time ``asked``, within ``slack`` seconds."""
-        changes = [change for change in self.changes if abs(change.scheduled_at - asked) <= slack]
-        return min(changes, key=lambda change: abs(change.scheduled_at - asked)) if changes else None
+        first = bisect_left(self._by_schedule, asked - slack, key=_SCHEDULED_AT)
+        last = bisect_right(self._by_schedule, asked + slack, key=_SCHEDULED_AT)
+        changes = self._by_schedule[first:last]
+        return min(changes, key=lambda change: (abs(change.scheduled_at - asked), change.at), default=None)
 
     def is_cut(self, t: float, a: str, b: str) -> bool:
         """Check whether the model drops packets from ``a`` to ``b`` at ``t``."""
