@@ -9,7 +9,7 @@ from functools import cached_property
 
 PYTHON_SECTIONS = {
     "Trials": "run Options open_run Run",
-    "Live networks": "network Network InjectedFault",
+    "Live networks": "network Network InjectedFault Sample",
     "Sweeps, gates and searches": "sweep gate explore CampaignOptions InCluster open_sweep open_gate "
     "Campaign Figure CampaignResult Gate GateResult SearchResult heal HealReport",
     "Custom predicates": "NodeCheck NetworkCheck",

@@ -27,7 +27,7 @@ _EXPORTS = {
     "runner.api.healing": ("HealReport", "heal"),
     "runner.api.searches": ("SearchResult", "explore"),
     "runner.api.sweeps": ("sweep",),
-    "runner.api.live_network": ("InjectedFault", "Network", "network"),
+    "runner.api.live_network": ("InjectedFault", "Network", "Sample", "network"),
     "runner.api.running": ("run",),
     "runner.api.stored_campaign": ("Campaign", "Gate", "open_gate", "open_sweep"),
     "runner.api.stored_run": ("Run", "open_run"),
@@ -56,6 +56,7 @@ if TYPE_CHECKING:
     from runner.api.healing import heal as heal
     from runner.api.live_network import InjectedFault as InjectedFault
     from runner.api.live_network import Network as Network
+    from runner.api.live_network import Sample as Sample
     from runner.api.live_network import network as network
     from runner.api.running import run as run
     from runner.api.searches import SearchResult as SearchResult

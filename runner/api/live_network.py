@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, Self, Unpack
@@ -11,12 +11,13 @@ from typing import Any, Self, Unpack
 from faults.fault import catalogue
 from runner.api.arguments import duration, to_json
 from runner.api.errors import InconclusiveError, InputError, NotHeldError, RunError, ViolatedError, error_of
+from runner.api.pending_evidence import EVIDENCE_WITHIN_S, PendingEvidence
 from runner.api.running import Options, Source, abort, finished_run, start
 from runner.api.stored_run import Run
 from runner.engine.control.client import ControlError
 from runner.engine.control.run_process import RunProcess
 from runner.judge.judge import index_of
-from runner.judge.live.live_check import check_status, evidence_gaps
+from runner.judge.live.live_check import check_status
 from runner.records.journal import Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import ExpectationVerdict
@@ -25,11 +26,9 @@ from runner.scenario.checks.windows import CHECK_WITHIN_S
 
 Condition = str | Mapping[str, Any] | Sequence["Condition"]
 """The value of a scenario's ``that``."""
-POLL_INTERVAL_S = 0.5
 POLL_BACKOFF_FACTOR = 4
 """The least pause between two readings of the journal, as a multiple of the CPU time that one takes."""
 MAX_BACKOFF_S = 2.0
-EVIDENCE_WITHIN_S = 15.0
 
 
 def network(source: Source, **options: Unpack[Options]) -> Network:
@@ -57,6 +56,18 @@ def network(source: Source, **options: Unpack[Options]) -> Network:
 
 
 @dataclass(frozen=True)
+class Sample:
+    """One poll of all nodes, ``time_s`` seconds after the steady state.
+
+    ``facts`` maps each node that responded to its known facts, as ``where`` sees them. A block is a list of
+    its height and hash. A Byzantine node has only its identity.
+    """
+
+    time_s: float
+    facts: Mapping[str, Mapping[str, Any]]
+
+
+@dataclass(frozen=True)
 class InjectedFault:
     """An injected fault. As a context manager, it is healed at the end of the block.
 
@@ -69,12 +80,12 @@ class InjectedFault:
     _network: Network = field(repr=False)
 
     def heal(self) -> None:
-        """End the fault now, if it is still active."""
+        """End the fault now, if it is still active. The call does not wait for evidence of the heal."""
         self._network._request("heal", steps=[self.name])
 
     def wait(self) -> None:
         """Wait until a fault with ``lasting`` has ended."""
-        self._network._request("await", step={"at": f"end of {self.name} + 100ms"})
+        self._network._request("ended", step=self.name)
 
     def __enter__(self) -> Self:
         return self
@@ -96,8 +107,9 @@ class Network:
         """The expectations by name; None until one has a result."""
         self._raised: set[tuple[str, str]] = set()
         """The name and result of each expectation for which ``expect`` has raised."""
-        self._overdue_gaps: set[str] = set()
-        """The evidence gaps that have been waited for in vain."""
+        self._evidence = PendingEvidence(self._journal.path)
+        self._overdue: set[str] = set()
+        """The occurrences whose evidence has been waited for in vain."""
         self._is_closed = False
         self.addresses: Mapping[str, str] = {
             n["name"]: n["address"] for n in next(iter(self._journal))["nodes"]
@@ -112,12 +124,27 @@ class Network:
         """The run that records this network. Its verdict is final once the network is closed."""
         return Run(self._process.run)
 
-    def inject(self, *, lasting: str | float | None = None, **step: Any) -> InjectedFault:
+    def samples(self) -> Iterator[Sample]:
+        """Yield the latest sample, and then each new one as it arrives, without end.
+
+        A slow loop skips samples, so that it always gets the newest. Raises RunError once the run has ended.
+        """
+        __tracebackhide__ = True
+        time_s = None
+        while True:
+            reply = self._request("sample", after_s=time_s)
+            time_s = reply["time_s"]
+            yield Sample(time_s, reply["facts"])
+
+    def inject(self, *, lasting: str | float | None = None, wait: bool = True, **step: Any) -> InjectedFault:
         """Inject a fault, written as a timeline step, and wait up to 15 s for evidence of its effect.
 
         ``lasting`` is the step's ``for``; by default, the fault lasts until it is healed. A partition across
         hosts takes 5 s to verify. Activities, admin requests, twins and some storage faults need preparation,
         so they work only in a timeline. Raises InputError.
+
+        With ``wait=False``, the call returns as soon as the fault is applied. The verdict still needs the
+        evidence, so a fault that is healed too soon makes the run inconclusive.
         """
         __tracebackhide__ = True
         faults = catalogue()
@@ -126,12 +153,15 @@ class Network:
         # A fault that needs a duration lasts for the rest of the run, unless it is healed earlier.
         elif any(key in faults and not (faults[key].momentary or faults[key].stays) for key in step):
             step.setdefault("for", "rest")
-        self._await_evidence()  # the new fault could hide the previous one's heal
+        if wait:
+            self._await_evidence()  # the new fault could hide the previous one's heal
         # The reply's "trial" names the fault's occurrence. The part before any dot is the step's name.
         name = self._request("inject", steps=[to_json(step)])["trial"].partition(".")[0]
         try:
             affected_nodes = self._request("begun", step=name)
-            self._await_evidence()
+            if wait:
+                self._await_evidence(name)
+                self._process.wait(self._evidence.margin_s(name))
         except BaseException:
             with suppress(RunError):
                 self._request("heal", steps=[name])
@@ -260,35 +290,35 @@ class Network:
         if loaded.scenario is None:
             raise InputError(*(problem.message for problem in loaded.problems))
         while True:
-            cpu_time_before = time.thread_time()
+            cpu_time_before, size = time.thread_time(), self._journal.path.stat().st_size
             status = check_status(loaded.scenario, self._journal)
             if status.is_final or (brief and status.has_recovered):
                 return status.result
             min_wait_s = 0.0 if brief else status.remaining_s  # a recovery may come at any time
-            self._pause(cpu_time_before, min_wait_s)
+            self._await_events(size, cpu_time_before, min_wait_s)
 
-    def _await_evidence(self) -> None:
+    def _await_evidence(self, injected: str = "") -> None:
         """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""
-        deadline = time.monotonic() + EVIDENCE_WITHIN_S
+        deadline, is_measuring = time.monotonic() + EVIDENCE_WITHIN_S, True
         while True:
             has_timed_out = time.monotonic() > deadline
             cpu_time_before = time.thread_time()
-            index, _ = index_of(self._journal)
-            gaps = evidence_gaps(index).keys()
-            # Do not wait again for gaps on which an earlier call has already timed out.
-            if gaps <= self._overdue_gaps or has_timed_out:
-                self._overdue_gaps = set(gaps)
+            pending = self._evidence.occurrences(injected, is_measuring=is_measuring)
+            if pending <= self._overdue or has_timed_out:
+                self._overdue = pending
                 return
-            self._pause(cpu_time_before)
+            is_measuring = self._await_events(self._evidence.tail.size, cpu_time_before)
 
-    def _pause(self, cpu_time_before: float, min_wait_s: float = 0.0) -> None:
-        """Wait before the next reading of the journal. Raises RunError if the run ends meanwhile.
+    def _await_events(self, size: int, cpu_time_before: float, min_wait_s: float = 0.0) -> bool:
+        """Wait until the journal has more than ``size`` bytes. Return whether the run is measuring faults.
 
-        The pause grows with the CPU time that the last reading took, counted from ``cpu_time_before``.
+        To leave the CPU to the nodes, first pause for a multiple of the CPU time since ``cpu_time_before``.
+        Raises RunError if the run ends meanwhile.
         """
         backoff_s = min(POLL_BACKOFF_FACTOR * (time.thread_time() - cpu_time_before), MAX_BACKOFF_S)
-        if self._process.wait(max(POLL_INTERVAL_S, backoff_s, min_wait_s)):
+        if self._process.wait(max(backoff_s, min_wait_s)):
             raise self._ended_error()
+        return bool(self._request("journal", size=size)["is_measuring"])
 
     def _request(self, action: str, **fields: Any) -> Mapping[str, Any]:
         """Send a control request to the run, and return the reply.

@@ -87,6 +87,11 @@ class JournalRecorder:
             self.lost, self._is_writable = self.lost or str(error), False
         return self._is_writable
 
+    @property
+    def size(self) -> int:
+        """The number of bytes written so far."""
+        return os.fstat(self._file).st_size
+
     def directory_problem(self) -> str:
         """Return why the run directory is unusable, or "". Checks at most once a second."""
         now = time.monotonic()

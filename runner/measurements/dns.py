@@ -37,6 +37,10 @@ class DnsMeasurement(Measurement):
         self._blocked_hosts: dict[str, dict[str, frozenset[str]]] = {}
         """Blocked hostnames by node, for each occurrence that is active or awaits its heal check."""
 
+    def unchecked_heals(self) -> Iterable[str]:
+        """Return the fault occurrences whose heal has not been measured."""
+        return self._blocked_hosts
+
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""
         for occurrence in occurrences:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -52,6 +52,10 @@ class LinkMeasurement(Measurement):
         self._ports: dict[str, ProbedPort] = {}
         self._indirect: dict[str, list[Pair]] = {}
         """Per occurrence: the pairs that it affects, but whose own connection it cannot fully shape."""
+
+    def unchecked_heals(self) -> Iterable[str]:
+        """Return the fault occurrences whose heal has not been measured."""
+        return (name for name, conditions in self._conditions.items() if conditions)
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""

@@ -140,6 +140,10 @@ class Measurement:
     def begun(self, phase: Phase) -> None:
         """Schedule the measurements for a phase that has just started."""
 
+    def unchecked_heals(self) -> Iterable[str]:
+        """Return the fault occurrences that must stay in the plan, for a later phase to verify their heal."""
+        return ()
+
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of removed fault occurrences, whose names may be reused."""
 

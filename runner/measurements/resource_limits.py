@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -37,6 +37,10 @@ class UsageMeasurement(Measurement):
         super().__init__(schedule)
         self._limits_by_occurrence: dict[str, Mapping[str, ResourceLimits]] = {}
         """Limits by node, for each occurrence that is active or awaits its heal check."""
+
+    def unchecked_heals(self) -> Iterable[str]:
+        """Return the fault occurrences whose heal has not been measured."""
+        return self._limits_by_occurrence
 
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the state of these fault occurrences."""

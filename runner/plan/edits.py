@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from pydantic_core import PydanticCustomError
 
@@ -39,7 +39,35 @@ def with_steps(
     for selecting the new targets. ``unlimited`` permanently lifts the blast radius and quorum limits. Raises
     InvalidStep and PlanError.
     """
-    scenario = scenario_with_steps(plan, steps, since_s)
+    return _with_scenario(plan, scenario_with_steps(plan, steps, since_s), seed, unlimited)
+
+
+class CheckedStep(NamedTuple):
+    """A valid step, as plain data and parsed."""
+
+    raw: Mapping[str, Any]
+    step: Step
+
+
+def checked_step(plan: Plan, step: Mapping[str, Any]) -> CheckedStep:
+    """Validate a step as the last one of the plan. That loads the whole scenario. Raises InvalidStep."""
+    scenario = scenario_with_steps(plan, [step])
+    return CheckedStep(scenario.resolved["timeline"][-1], scenario.timeline[-1])
+
+
+def with_checked_step(
+    plan: Plan, checked: CheckedStep, name: str, at_s: float, *, seed: int | None, unlimited: bool
+) -> Plan:
+    """Append a copy of a step, with another name and start, as ``with_steps`` would. Raises PlanError."""
+    at = f"{at_s:.6f}s"
+    step = checked.step.model_copy(update={"name": name, "at": parse_moment(at)})
+    timeline = [*(plan.scenario.resolved.get("timeline") or ()), {**checked.raw, "name": name, "at": at}]
+    resolved = {**plan.scenario.resolved, "timeline": timeline}
+    scenario = replace(plan.scenario, timeline=(*plan.scenario.timeline, step), resolved=resolved)
+    return _with_scenario(plan, scenario, seed, unlimited)
+
+
+def _with_scenario(plan: Plan, scenario: Scenario, seed: int | None, unlimited: bool) -> Plan:
     if unlimited:
         scenario = replace(scenario, limits=Limits(lose_quorum=True, time=scenario.limits.time))
     extended = replace(plan, scenario=scenario)
@@ -156,7 +184,7 @@ def with_actual_durations(plan: Plan) -> Scenario:
     example, a step that began at 10 s and was healed at 25 s gets ``for: 15.000s``. ``plan.finished`` has the
     times of these heals.
     """
-    steps = _raw_steps(plan)
+    steps = raw_steps(plan)
     healed = [
         occurrence
         for occurrence in plan.occurrences
@@ -281,7 +309,7 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
     too.
     """
     dependencies = step_dependencies(plan)
-    kept_steps = {occurrence.step for occurrence in plan.occurrences if not _is_past(occurrence, until_s)}
+    kept_steps = {occurrence.step for occurrence in plan.occurrences if not is_past(occurrence, until_s)}
     kept_steps.update(plan.open_steps)
     # Also keep the steps that the kept ones depend on, transitively.
     while True:
@@ -313,7 +341,7 @@ def _min_duration(step: Step) -> Duration:
     return step.onset.over if step.onset else Duration(0)
 
 
-def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
+def is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
     """Return whether a fault occurrence has ended by ``at_s`` and has no lasting effect."""
     has_lasting_effect = (
         occurrence.fault.stays
@@ -326,7 +354,7 @@ def _is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
     return occurrence.end_s is not None and occurrence.end_s <= at_s
 
 
-def _raw_steps(plan: Plan) -> dict[str, dict[str, Any]]:
+def raw_steps(plan: Plan) -> dict[str, dict[str, Any]]:
     """Return the raw steps of the scenario document, by name."""
     pairs = zip(plan.scenario.resolved.get("timeline") or (), plan.scenario.timeline, strict=True)
     return {step.name: {**raw_step, "name": step.name} for raw_step, step in pairs}
@@ -343,9 +371,9 @@ def _keep_steps(plan: Plan, kept_steps: Collection[str]) -> Plan:
     The scenario has its timeline twice: parsed (``timeline``) and as plain data (``resolved``). Both are
     reduced. The scenario's ``abort`` conditions are dropped.
     """
-    raw_steps = [raw_step for name, raw_step in _raw_steps(plan).items() if name in kept_steps]
+    kept_raw = [raw_step for name, raw_step in raw_steps(plan).items() if name in kept_steps]
     timeline = tuple(step for step in plan.scenario.timeline if step.name in kept_steps)
-    document = _reduced_document(plan.scenario, raw_steps)
+    document = _reduced_document(plan.scenario, kept_raw)
     return replace(
         plan,
         scenario=replace(plan.scenario, timeline=timeline, abort=(), resolved=document),

@@ -118,6 +118,28 @@ class Upgraded:
         return upgrade(self._events)
 
 
+class Tail:
+    """Reads a journal while this version writes it. ``size`` is the number of bytes seen so far."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self._next_line_at = self.size = 0
+
+    def read(self) -> Iterator[dict[str, Any]]:
+        """Yield the complete events that have been added since the last call. Raises JournalError."""
+        try:
+            with self._path.open("rb") as file:
+                file.seek(self._next_line_at)
+                for line in file:
+                    self.size = self._next_line_at + len(line)
+                    if not line.endswith(b"\n"):
+                        return
+                    self._next_line_at = self.size
+                    yield sample(line, brief=False) or from_json(line)
+        except OSError as e:
+            raise JournalError(f"{self._path}: the journal cannot be read: {e.strerror}") from None
+
+
 class Reader:
     """Reads a plain or compressed journal. Each iteration starts from the beginning."""
 

@@ -111,9 +111,10 @@ class VerifiedInterval:
     measured: tuple[tuple[str, ClaimResult], ...] = field(default=(), repr=False)
 
 
-def prove(index: JournalIndex) -> dict[str, Proof]:
-    """Return the proof of every journaled fault occurrence, by name."""
-    return {name: _prove(index, occurrence) for name, occurrence in index.occurrences.items()}
+def prove(index: JournalIndex, only: Iterable[str] | None = None) -> dict[str, Proof]:
+    """Return the proof of every journaled fault occurrence, or ``only`` of some, by name."""
+    selected = index.occurrences if only is None else only
+    return {name: _prove(index, index.occurrences[name]) for name in selected}
 
 
 def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:

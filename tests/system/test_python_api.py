@@ -15,6 +15,7 @@ from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.records.journal import Reader
 from runner.scenario import load
+from tests.networks.conftest import needs
 from tests.system.conftest import ROOT, descendants, started_at, wait_for
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(400)]
@@ -22,6 +23,11 @@ pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(400)]
 PAGE = (ROOT / "docs/python.md").read_text()
 *EXAMPLES, PYTEST_EXAMPLE = re.findall(r"```python\n(.+?)```", PAGE, re.S)
 NETWORK = {"driver": "local", "nodes": {"count": 3, "use": "devnet", "layer": "500ms"}}
+RESTLESS = """
+with seatrial.network('halves.yaml') as net:
+    while True:
+        net.inject(partition='halves', wait=False).heal()
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -37,10 +43,12 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     async def cells():
         for example in EXAMPLES:
             exec(example, names)
+            names["runs"] = [*names.get("runs", ()), *([names.pop("net").run] if "net" in names else [])]
 
     asyncio.run(asyncio.to_thread(asyncio.run, cells()))
     assert list(names["heights"]) == ["n1", "n2", "n3", "n4"]
-    run = names["net"].run
+    run, adversarial_run = names["runs"]
+    assert [fault.kind for fault in adversarial_run.result.faults] == ["pause"]
     assert [e.phase for e in run.result.expectations if not e.standard] == ["during", "after"]
     checks = [e for e in Reader(run.folder / "journal.jsonl") if e["event"] == "check"]
     assert [e["origin"] for e in checks] == ["call", "fault"]
@@ -74,14 +82,34 @@ def test_failures_raise_typed_errors_and_a_caught_violation_stays_in_the_verdict
         net.inject(partition="halves")
 
 
+def test_only_a_fault_that_is_healed_before_its_evidence_stays_unverified():
+    scenario = {"seatrial": 1, "network": NETWORK, "expect": [{"always": "no_crash"}]}
+    with pytest.raises(seatrial.InconclusiveError), seatrial.network(scenario) as net:  # noqa: PT012
+        net.inject(isolate="n1").heal()
+        net.inject(pause="n2").heal()
+        net.inject(link={"of": "n3", "delay": "100ms"}, wait=False).heal()
+    assert [fault.effective for fault in net.run.result.faults] == [True, True, None]
+
+
+@needs("etcd")
+def test_the_example_adversary_deposes_each_leader_of_etcd():
+    command = [sys.executable, ROOT / "docs/examples/adversary.py", ROOT / "scenarios/etcd/network.yaml"]
+    subprocess.run(command, check=True)
+    (run,) = map(seatrial.open_run, Path("runs").iterdir())
+    facts = run.facts("leader", "term")
+    led_terms = facts[facts.leader.eq(True) & facts.time_s.between(0, 30)].term
+    assert len(run.result.faults) >= led_terms.nunique() >= 5
+
+
 @pytest.mark.parametrize(
     ("code", "number"),
     [
         ("seatrial.run('halves.yaml', params={'lasting': '1h'})", signal.SIGINT),
         ("with seatrial.network('halves.yaml') as n, n.inject(partition='halves'): input()", signal.SIGINT),
         ("seatrial.network('halves.yaml').inject(partition='halves'); input()", signal.SIGKILL),
+        (RESTLESS, signal.SIGINT),
     ],
-    ids=["run", "network", "killed"],
+    ids=["run", "network", "killed", "adversary"],
 )
 def test_the_network_is_healed_when_the_caller_is_interrupted(code, number):
     def partitioned():

@@ -23,7 +23,7 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
     """
     if live.has_ended or live.clock.zero is None:  # ``zero`` is None until the steady state is reached
         raise RequestRefused(live.why or "the run is not in progress")
-    plan = live.scheduler.plan
+    plan = live.run_control.retired.restore(live.scheduler.plan)
     expectation = {**message["expect"], **_phase(plan, live.clock.timeline())}
     scenario = edits.with_only(edits.with_actual_durations(plan), [expectation])
     _require_observed(scenario, plan.scenario)

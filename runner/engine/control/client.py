@@ -8,6 +8,9 @@ event loop handles requests serially. The values of ``do``, with their other fie
 - ``wait``: ``pid``.
 - ``inject``: ``step`` (a mapping or its text) or ``steps``, and ``seed``.
 - ``begun``: ``step``. Replies once the fault is active.
+- ``ended``: ``step``. Replies once the fault has ended.
+- ``sample``: ``after_s``. Replies with the newest sample, as soon as that is later.
+- ``journal``: ``size``. Replies once the journal has more bytes.
 - ``await``: ``step``. Replies at the step's time.
 - ``expect``: ``expect``. Replies with the time at which it can be judged.
 - ``check``: ``expect``, without a phase. Opens its window now.

@@ -9,8 +9,10 @@ from typing import Any, Protocol
 from faults.fault import ChoiceError
 from runner.engine.agent_events import AgentEvents
 from runner.engine.control.check_handler import start_check
+from runner.engine.control.sample_handler import send_sample
 from runner.engine.control.state import RequestRefused
 from runner.engine.control.timeline_handlers import TimelineContext, TimelineRequests
+from runner.engine.journal_recorder import JournalRecorder
 from runner.engine.stop_signals import Stop
 from runner.networks.agents.link import LinkError
 from runner.plan import edits
@@ -25,6 +27,7 @@ class ControlContext(TimelineContext, Protocol):
     """The parts of a run that control requests use."""
 
     agent_events: AgentEvents
+    record: JournalRecorder
     stop: Stop
     is_down: bool
 
@@ -51,6 +54,8 @@ class ControlRequests:
                 "wait": self._wait,
                 "down": self._down,
                 "check": partial(start_check, self._live),
+                "sample": partial(send_sample, self._live),
+                "journal": self._reply_when_journal_grows,
                 **TimelineRequests(self._live).requests(),
             }
             handler = handlers.get(str(message.get("do")))
@@ -90,6 +95,19 @@ class ControlRequests:
             for node in live.driver.nodes
         }
         reply({"nodes": nodes, "state": live.scheduler.model.describe(), "agent": live.driver.agent_pid})
+
+    def _reply_when_journal_grows(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply once the journal has more than ``size`` bytes, with whether measurements are to come."""
+        size = message.get("size")
+        if not isinstance(size, int):
+            raise RequestRefused("'size' must be a number of bytes")
+
+        def try_reply() -> bool:
+            if has_grown := self._live.record.size > size:
+                reply({"is_measuring": self._live.reachability.busy})
+            return has_grown
+
+        self._live.run_control.defer_reply(try_reply)
 
     def _exec(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Start a command in a node, and reply with its PID."""

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from runner.plan.edits import CheckedStep
+from runner.plan.retired_steps import RetiredSteps
+
 STEADY_AGAIN_TIMEOUT_S = 60.0
 """Time allowed after ``begin`` for the steady state to return."""
 
@@ -29,6 +32,10 @@ class RunControl:
         """The deferred replies. Each function returns whether it has sent its reply."""
         self.steps_by_session: dict[str, set[str]] = {}
         """Client session on a kept network → the names of its steps."""
+        self.retired = RetiredSteps()
+        """The injected steps that are over, which the scheduler's plan lacks."""
+        self.checked_steps: dict[str, CheckedStep] = {}
+        """An injected step as JSON → its validated form, so that an adversary's next use is quicker."""
 
     def begin(self, now: float) -> None:
         """Allow the timeline to start at the next steady state."""

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+import json
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import count
 from typing import Any, Protocol
@@ -21,6 +22,7 @@ from runner.networks.base import Driver
 from runner.plan import edits
 from runner.plan.model import Plan
 from runner.plan.planner import opens_at, why_open
+from runner.plan.retired_steps import RetiredSteps
 from runner.records.events.run import AnewEvent, TriggerEvent
 from runner.records.events.writing import emit
 from runner.scenario.checks.windows import wait_deadline, within_and_hold
@@ -67,6 +69,7 @@ class TimelineRequests:
         return {
             "inject": self._inject,
             "begun": self._reply_when_active,
+            "ended": self._reply_when_ended,
             "await": self._await,
             "heal": self._heal,
             "withdraw": self._withdraw,
@@ -86,26 +89,32 @@ class TimelineRequests:
         """
         live = self._live
         now, earliest_start = self._now(), self._earliest_start()
-        plan = live.scheduler.plan
         since_s = float(message.get("since_s") or 0.0)
-        used_names = {step.name for step in plan.scenario.timeline}
-        used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
         raw_steps = message.get("steps") or [message.get("step") or {}]
         steps = [_parse_step(raw_step) for raw_step in raw_steps]
+        plan = self._plan_for(steps)
+        used_names = {*plan.steps, *live.run_control.retired.names}
+        used_names |= {occurrence.step for occurrence in live.watch.history.occurrences.values()}
         session_steps = self._session_steps(message)
+        is_immediate = len(steps) == 1 and steps[0].keys().isdisjoint({"at", "when"})
+        cache_key = json.dumps(steps[0])
         for step in steps:
             default_start = now if "when" in step else earliest_start
             step.setdefault("at", f"{default_start - since_s:.3f}s")
             _reserve_name(step, used_names)
 
-        extended_plan = edits.with_steps(
-            plan,
-            steps,
-            since_s=since_s,
-            seed=message.get("seed"),
-            # Only an externally controlled run keeps its blast radius and quorum limits.
-            unlimited=not live.run_control.is_externally_controlled,
-        )
+        # Only an externally controlled run keeps its blast radius and quorum limits.
+        seed, unlimited = message.get("seed"), not live.run_control.is_externally_controlled
+        if is_immediate:
+            cache = live.run_control.checked_steps
+            if cache_key not in cache:
+                cache[cache_key] = edits.checked_step(plan, steps[0])
+            name, at_s = steps[0]["name"], self._earliest_start()  # validation has used up the lead time
+            extended_plan = edits.with_checked_step(
+                plan, cache[cache_key], name, at_s, seed=seed, unlimited=unlimited
+            )
+        else:
+            extended_plan = edits.with_steps(plan, steps, since_s=since_s, seed=seed, unlimited=unlimited)
         new_step_names = {step["name"] for step in steps}
         require_injectable(extended_plan, new_step_names, live.driver.network)
         _refuse_past_starts(extended_plan, new_step_names, now)
@@ -114,6 +123,19 @@ class TimelineRequests:
         session_steps |= new_step_names  # in place, so that the session records its new steps
         live.scheduler.send_ahead()  # send the upcoming changes to the agents
         reply(_injection_reply(extended_plan, steps[0]["name"]))
+
+    def _plan_for(self, steps: Sequence[Mapping[str, Any]]) -> Plan:
+        """Retire the injected steps that are over, unless ``steps`` refer to them, and return the plan."""
+        live = self._live
+        # Any other run takes its end from the whole plan.
+        if live.run_control.is_externally_controlled or live.finished_plan is not None:
+            keep = {step.name for step in live.watch.scenario.timeline}
+            keep |= {name.partition(".")[0] for name in live.reachability.unchecked_heals()}
+            until_s = min(live.scheduler.begun_until, self._now())
+            plan = live.run_control.retired.retire(live.scheduler.plan, until_s, keep=keep, upcoming=steps)
+            if plan is not live.scheduler.plan:
+                live.scheduler.set_plan(plan)
+        return live.scheduler.plan
 
     def _session_steps(self, message: Mapping[str, Any]) -> set[str]:
         """Return the mutable set of step names of the client's session, whose ID is the message's ``whose``.
@@ -165,6 +187,28 @@ class TimelineRequests:
 
         self._defer(try_reply, reply)
 
+    def _reply_when_ended(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply once all occurrences of a step have ended, or with an error if one has no end."""
+        live, name = self._live, str(message.get("step"))
+
+        def try_reply() -> bool:
+            plan = live.scheduler.plan
+            occurrences = plan.index.by_name(name)  # none if the step is retired
+            if any(one.permanent for one in occurrences):
+                raise RequestRefused(f"'{name}' lasts until it is healed: give it a duration, or heal it")
+            is_planned = name not in plan.open_steps and not any(one.pending for one in occurrences)
+            if has_ended := is_planned and self._have_ended(one.name for one in occurrences[-1:]):
+                reply({})
+            return has_ended
+
+        self._defer(try_reply, reply)
+
+    def _have_ended(self, occurrences: Iterable[str]) -> bool:
+        """Return whether the agents have reported a state change at the end time of each occurrence."""
+        history = self._live.watch.history
+        ends = (history.occurrences[name].end for name in occurrences)
+        return all(end is None or history.model_timeline.near(end, TIME_TOLERANCE_S) for end in ends)
+
     def _await(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Make the client wait until a time has come and a condition holds, and then reply.
 
@@ -177,11 +221,12 @@ class TimelineRequests:
         current_time = f"{self._now() - since_s:.3f}s"
         # To parse these keys, put them in a step that does nothing. That step is never run.
         step = {"at": current_time, **message["step"], "name": name, "activity": IDLE}
-        scenario = edits.scenario_with_steps(live.scheduler.plan, [step], since_s)
+        retired = live.run_control.retired
+        scenario = edits.scenario_with_steps(retired.restore(live.scheduler.plan), [step], since_s)
         awaited_step = scenario.timeline[-1]
 
         def try_reply() -> bool:
-            plan, now = replace(live.scheduler.plan, scenario=scenario), self._now()
+            plan, now = replace(retired.restore(live.scheduler.plan), scenario=scenario), self._now()
             # The step's ``at`` on the timeline, or None while that time is unknown.
             opens_s = opens_at(plan, name, live.triggers.genesis_s())
             if opens_s is None or now < opens_s:
@@ -239,11 +284,7 @@ class TimelineRequests:
         live.scheduler.send_ahead()
 
         def try_reply() -> bool:
-            history = live.watch.history
-            ends = [end for name in ended_names if (end := history.occurrences[name].end) is not None]
-            # A fault has ended once the agents have reported a state change at its end time.
-            applied_changes = history.model_timeline
-            if all(applied_changes.near(end, TIME_TOLERANCE_S) for end in ends):
+            if self._have_ended(ended_names):
                 reply({"healed": ended_names})
                 return True
             return False
@@ -262,6 +303,7 @@ class TimelineRequests:
         # After the run, the scheduler's plan no longer has the run's faults, which this client asks about.
         if live.run_control.is_externally_controlled and live.finished_plan is not None:
             plan = live.finished_plan
+        plan = live.run_control.retired.restore(plan)
         expectations = [message["expect"]] if message.get("expect") else []
         scenario = edits.with_only(plan.scenario, expectations)
         now = self._now()
@@ -291,7 +333,8 @@ class TimelineRequests:
 
             self._defer(try_reply, reply)
             return
-        scenario = edits.with_only(live.scheduler.plan.scenario, [message.get("expect")])
+        plan = live.run_control.retired.restore(live.scheduler.plan)
+        scenario = edits.with_only(plan.scenario, [message.get("expect")])
         self._defer(self._poll_expectation(scenario.expect[0], requested_at, reply), reply)
 
     def _poll_expectation(
@@ -370,7 +413,8 @@ class TimelineRequests:
         occurrences.
         """
         live = self._live
-        old_plan = live.scheduler.plan
+        old_plan = live.run_control.retired.restore(live.scheduler.plan)
+        live.run_control.retired, live.run_control.checked_steps = RetiredSteps(), {}
         # A step counts as finished only once the agents have applied its last change.
         applied_until_s = live.scheduler.begun_until
         until_s = min(applied_until_s, live.clock.timeline())
@@ -407,6 +451,7 @@ class TimelineRequests:
         interrupt_reason = str(message.get("why") or "")
         failure_reasons = "; ".join(map(str, message.get("failed") or ()))
         if not live.has_ended:
+            live.scheduler.set_plan(live.run_control.retired.restore(live.scheduler.plan))
             # Judge what really ran: the steps with their actual durations, and the added expectations.
             scenario = edits.with_actual_durations(live.scheduler.plan)
             added_expectations = message.get("expect") or ()

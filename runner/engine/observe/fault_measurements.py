@@ -76,6 +76,10 @@ class Measurements:
                 self.missed(str(error))
         self._background.deliver_results()
 
+    def unchecked_heals(self) -> set[str]:
+        """Return the fault occurrences that must stay in the plan, for a later phase to verify their heal."""
+        return {name for kind in self._kinds for name in kind.unchecked_heals()}
+
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard the measurement state of these fault occurrences."""
         self._baseline_scheduled -= set(occurrences)

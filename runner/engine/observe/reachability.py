@@ -245,6 +245,10 @@ class ReachabilityMonitor:
                 self._link.request("silence", monitor=True, cut=self._expected_cut, slow=slow, within_s=2)
                 self._is_slow = slow
 
+    def unchecked_heals(self) -> set[str]:
+        """Return the fault occurrences that must stay in the plan, for a later phase to verify their heal."""
+        return self._measurements.unchecked_heals()
+
     def forget(self, occurrences: Collection[str]) -> None:
         """Discard these fault occurrences' state, so that later ones with the same names are measured."""
         self._measurements.forget(occurrences)
