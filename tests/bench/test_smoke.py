@@ -47,6 +47,7 @@ SMALL = {
     "log_search": "--mb 1",
     "log_trigger": "--nodes 2 --rounds 2",
     "power_loss": "--nodes 2 --rounds 2",
+    "reaction": "--faults 2",
     "resources": "10 --seconds 2",
     "shape": "0.3",
     "sockets": "20",
