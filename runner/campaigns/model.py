@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 import math
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
@@ -69,6 +70,16 @@ class Series:
         """Return the ``sets`` with the timeline for a role, by default the series' own."""
         steps = self.timelines.get(role) if (role := role or self.role) else None
         return {**self.sets, **({} if steps is None else {"timeline": json.dumps(steps, ensure_ascii=False)})}
+
+    @property
+    def short_name(self) -> str:
+        """The name for its trials' folders, without the swept values that are paths, secrets or long."""
+        plain = (
+            f"{name}-{value}"
+            for name, value in self.values.items()
+            if name in self.params and re.fullmatch(r"[\w.%+-]{1,40}", value)
+        )
+        return "-".join([self.name.partition(" ")[0], *plain]) if self.values else self.name
 
     @property
     def network_key(self) -> str:

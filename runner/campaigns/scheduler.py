@@ -357,8 +357,7 @@ class CampaignScheduler:
         series = self._series[trial.series]
         options = replace(
             self._options,
-            # The folder's name omits a sweep's values, which follow the first space.
-            name=folder_name(series.name.partition(" ")[0] if series.values else series.name),
+            name=folder_name(series.short_name),
             early=early_end(self._gate, series, trial, whole=self._run_all),
             seed=self._options.seed if self._first_seed is None else self._first_seed + trial.number - 1,
             undisturbed=trial.undisturbed,

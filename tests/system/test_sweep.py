@@ -88,6 +88,7 @@ def test_a_control_claims_no_fault_and_lasts_as_long_as_a_fault(tmp_path):
     verdicts = {}
     for run in out.glob("*/trials/*/"):
         verdict = json.loads((run / "verdict.json").read_text())
+        assert run.name.endswith("-fault-frozen" if verdict["faults"][0]["targets"] else "-fault-control")
         verdicts[verdict["faults"][0]["kind"]] = verdict
         events = [json.loads(line) for line in (run / "journal.jsonl").read_text().splitlines()]
         steady, healed = (
