@@ -13,6 +13,7 @@ from runner.evidence.decision.view import View
 from runner.evidence.findings.finding import Answer
 from runner.evidence.findings.logic import SEVERITY
 from runner.evidence.observed.block_interval import Interval
+from runner.evidence.observed.log_index import LINE_DATING_S
 from runner.evidence.observed.snapshot import Snapshot
 from runner.judge.comparison.compare import compare
 from runner.judge.excuses import doubts, forced_stops
@@ -30,9 +31,10 @@ from runner.judge.signals.expressions import (
     facts_needing_interval,
     progress_fact,
     random_facts,
+    reads_logs,
     required_facts,
 )
-from runner.judge.signals.sample_results import Resolution
+from runner.judge.signals.sample_results import Resolution, unknown
 from runner.judge.standard import shared_recoveries, standard_results
 from runner.judge.standard.omissions import of_control_targets, unfinished_starts
 from runner.judge.standard.passive_checks import RecordedDamage, passive_checks
@@ -50,7 +52,7 @@ from runner.judge.windows.frame import Frame
 from runner.judge.windows.recovery_wording import late_recovery
 from runner.judge.windows.stop_conditions import WatchedCondition, conditions
 from runner.judge.windows.window import Window
-from runner.judge.windows.window_bounds import as_checked, frames_of
+from runner.judge.windows.window_bounds import as_checked, at_last_sample, frames_of
 from runner.judge.windows.window_result import resolve
 from runner.plan.control_trial import control_expectations, without_control_targets
 from runner.records.checks import STANDARD
@@ -88,6 +90,10 @@ class Case:
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
         return [self.window, *self.stages.values(), *self.graces, *self.wider]
+
+    def without_figures(self) -> Case:
+        """Return the case with only the windows that decide its result."""
+        return replace(self, stages={}, graces=self.graces if self.window.frame.is_last_sample else [])
 
 
 @dataclass(frozen=True)
@@ -183,7 +189,7 @@ def judge(
     applied = checks if scenario.standard == set(STANDARD) else standard_checks(scenario)
     queries = QueryFailures(islice(journal, event_count) if stages and only is None else (), index)
     judged = shared_recoveries.combined(
-        (_verdict(case, window, result, index, proofs, units), window, case.is_interrupted)
+        (_verdict(case, window, result, scenario, index, proofs, units), window, case.is_interrupted)
         for case, (window, result) in zip(cases, results, strict=True)
         if not case.is_final_stop or result.answer is Answer.VIOLATED
     )
@@ -202,7 +208,8 @@ def judge(
     crashes_and_conflicts = incidents(index, history)
     passive_failures = []
     for check, window, result in damage.failures(passive, recorded_damage(crashes_and_conflicts, workloads)):
-        failure = _verdict(Case(window, window.expectation.name), window, result, index, proofs, units)
+        case = Case(window, window.expectation.name)
+        failure = _verdict(case, window, result, scenario, index, proofs, units)
         passive_failures.append((check, with_context(failure, window, scenario, index, proofs)))
     expectations = standard_results.with_passive(expectations, passive_failures, checks.waivers)
     waivers = tuple(one for one in checks.waivers if one.check in scenario.standard | passive)
@@ -320,7 +327,7 @@ def _evaluate_windows(
             if only is None or case.name in only.names
         ]
         cases = cases[-1:] if only_last else cases
-        cases = cases if stages else [replace(case, stages={}, graces=[]) for case in cases]
+        cases = cases if stages else [case.without_figures() for case in cases]
         stop_conditions = list(conditions(scenario, index))
         peer_comparisons = PeerComparisons(history)
         damage = RecordedDamage(unchecked, scenario, index, proofs, excuses)
@@ -425,6 +432,13 @@ def _cases(
     rolling = {step.name for step in scenario.timeline if step.roll is not None}
     expectation = as_checked(expectation, index)
     frames = list(frames_of(expectation, index, proofs, units, rolling))
+    ends_early = any(step.until is not None and step.name == expectation.of for step in scenario.timeline)
+    if ends_early and expectation.phase == "during" and expectation.name not in index.checks:
+        whole = frames_of(replace(expectation, within=None), index, proofs, units, rolling)
+        frames = [
+            frame if frame.spans else at_last_sample(own, index) or frame
+            for frame, own in zip(frames, whole, strict=True)
+        ]
 
     def windows_for(
         conditions: Iterable[That], occurrence: str, like: Expectation = expectation
@@ -448,7 +462,7 @@ def _cases(
             case.wider += windows_for((one for one, own in alone if not own.frame.caveats), frame.occurrence)
         # The window of a call to ``expect()`` does not begin with its fault.
         if expectation.phase == "during" and expectation.within and not frame.origin:
-            case.graces = [*graces(window)]
+            case.graces = [*graces(window, index)]
             # ``within`` allows gaps, but no safety failure. The list's own window requires the coverage.
             at_once = replace(expectation, within=None, missing=1.0)
             case.wider += windows_for(filter(allows_no_grace, members), frame.occurrence, at_once)
@@ -625,6 +639,7 @@ def _verdict(
     case: Case,
     window: Window,
     result: Resolution,
+    scenario: Scenario,
     index: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
@@ -661,13 +676,15 @@ def _verdict(
     recovery_range_s: tuple[float, float | None] | None = None
     if case.graces and result.answer is not Answer.UNKNOWN:
         is_held = result.answer is Answer.HELD
-        time = failover(case.window, case.graces, proofs[frame.occurrence], is_held=is_held)
+        time = failover(case.window, case.graces, is_held=is_held)
         if not is_held:
             late_recovery_s = time.seconds if time and time.seconds > (within_s or 0.0) else None
             time, recovery_range_s = None, (within_s or 0.0, None)
         elif time and time.low_s > (within_s or 0.0):
             caveat = f"first met after {time.seconds:.1f} s, beyond 'within'; for a deadline, use 'available'"
             result = result._replace(caveats=(*result.caveats, caveat))
+    if time and reads_logs(scenario, expectation.that):  # a sample may lack a line that is still unread
+        time = time._replace(low_s=max(0.0, time.low_s - LINE_DATING_S))
     is_timed = window.phase == "after" or case.graces
     is_late = window.expectation.within == expectation.within and missed_deadline(expectation, result.causes)
     if is_timed and result.answer is Answer.VIOLATED and not is_late:
@@ -711,4 +728,8 @@ def _verdict(
 def _resolve_case(case: Case) -> tuple[Window, Resolution]:
     """Return the window with the worst result, and that result."""
     results = [(window, resolve(window)) for window in (case.window, *case.wider)]
+    (window, result), has_failed = results[0], any(grace.has_failed for grace in case.graces)
+    if window.frame.is_last_sample and not (has_failed and result.answer is Answer.HELD):
+        reason = f"'until' ended '{window.frame.occurrence}' before 'within', and no failover was seen"
+        results[0] = window, unknown(reason, "let 'until' await the failover, or shorten 'within'")
     return min(results, key=lambda pair: SEVERITY[pair[1].answer])

@@ -86,7 +86,7 @@ class ExpectationVerdict:
     """The deadline or grace period."""
     recovery_s: float | None = None
     """The recovery time, from the fault's verified end. For ``during`` with ``within``, the failover time,
-    from when the fault took effect.
+    from when the fault began to act until halfway between the two polls around its end.
     """
     flow_s: float | None = None
     """The time from the fault's verified end until packets passed again."""

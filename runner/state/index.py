@@ -116,6 +116,8 @@ class JournalIndex(Timeline):
     _last_reach: Reach | None = None
     samples: list[float] = field(default_factory=list)
     """The sample times, excluding missed samples."""
+    answered: list[float] = field(default_factory=list)
+    """For each of those samples, when its last new value arrived."""
     reports: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
     """Self-reported (time, version) per node, recorded on change and once after each start."""
     accepted_stops: Container[Stop] = ()
@@ -341,6 +343,7 @@ class JournalIndex(Timeline):
     def _sample(self, event: SampleEvent) -> None:
         t = float(event["t"])
         self.samples.append(t)
+        self.answered.append(t + event.get("took_s", 0.0))
         if "unattributed" in event or (event.get("key") and self.unattributed):
             self.unattributed.append((t, event.get("unattributed", ())))
         for node, entry in (event.get("nodes") or {}).items():

@@ -164,6 +164,14 @@ def _crashes(
             yield node, float(event["t"]), min(starts, default=inf)
 
 
+def crash_times(index: JournalIndex, occurrence: Occurrence) -> list[float]:
+    """Return when the targets of a crash point reached it; nothing for any other fault."""
+    intervals = (
+        occurrence.intervals if occurrence.claims & {"crash_point", "log_crash", "crash_pause"} else ()
+    )
+    return [t for interval in intervals for _, t, _ in _crashes(index, occurrence, interval)]
+
+
 def last_crash_restart(index: JournalIndex, occurrence: Occurrence) -> float:
     """Return when the last target of a crash point ran again; inf for a pause, or until all have crashed."""
     if not occurrence.restarts_at_crash_point:

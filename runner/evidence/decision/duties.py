@@ -50,7 +50,7 @@ def why_exempt(view: Instant, node: str) -> str:
 
 def owes_readiness(view: Instant, node: str) -> bool:
     """Return whether a running node's readiness check must have passed by now."""
-    return view.has_deadline or view.now.nodes[node].grace == "none"
+    return view.has_deadline or view.is_failover or view.now.nodes[node].grace == "none"
 
 
 def when_connections_were_read(view: Instant) -> Snapshot:

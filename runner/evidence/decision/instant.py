@@ -50,7 +50,7 @@ class Instant:
     seam: float = field(default=float("inf"), kw_only=True)
     """In ``during``, the time from which observations belong to the recovery."""
     is_failover: bool = field(default=False, kw_only=True)
-    """Whether a ``during`` is being timed: like ``after``, but from an onset and with its own exemptions."""
+    """Whether a ``during`` is being timed: like ``after``, but a starting node counts once it responds."""
     is_standard: bool = field(default=False, kw_only=True)
     split_at: float = field(default=float("inf"), kw_only=True)
     """In a standard invariant, when a window with other waivers takes over."""
@@ -81,6 +81,9 @@ class Instant:
         node_view = self.now.nodes.get(node)
         if node_view is None:
             return True
+        if self.is_failover and node_view.answers and node_view.status != "running":
+            stops = State.ABSENT, State.STOPPING, State.STOPPED
+            return not any(self.now.t in self.memory.states.spans(node, state) for state in stops)
         if node_view.status == "starting":
             absent = self.memory.states.spans(node, State.ABSENT) if self.phase == "after" else ()
             return self.has_deadline and self.since + self.sample_s not in absent

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from math import inf
 from operator import itemgetter
 
 from runner.evidence.decision import observations, time_alignment
@@ -157,12 +158,12 @@ def _allowing_for_grace(
     """Return the node outcomes, without the gaps of nodes that are still starting up.
 
     A restarted node may respond, and even be ready, before it can report every fact. During its start-up
-    grace, such a node is left out. Any value that it does report is still judged.
+    grace, such a node is left out. Any value that it does report is still judged, and owed from then on.
 
     A node that never became ready (``unconfirmed``) is not excused: its silence or missing fact is a gap. A
-    window with a deadline of its own gives no grace.
+    window with a deadline of its own gives no grace, and neither does a failover time.
     """
-    if view.has_deadline or not view.memory.down:
+    if view.has_deadline or view.is_failover or not view.memory.down:
         return nodes
     if not view.now.in_grace and all(
         nodes[name][0] is not Observed.GAP for name in view.memory.down if name in nodes
@@ -187,9 +188,15 @@ def _allowing_for_grace(
 def _lacks_facts_in_grace(view: View, name: str, needs: Needs) -> bool:
     node = view.node(name)
     reported = view.memory.known & {observations.source_of(view, fact) for fact in needs.facts}
-    is_lacking = node.answers and node.grace == "none" and None in map(node.facts.get, reported)
-    starts = view.memory.states.starts(name) if is_lacking else ()
-    return any(start.began <= view.now.t <= start.grace_end for start in starts)
+    lacking = [fact for fact in reported if node.facts.get(fact) is None]
+    if not (lacking and node.answers and node.grace == "none"):
+        return False
+    now, visibility = view.now.t, view.memory.visibility
+    gaps = (gap for fact in lacking for gap in visibility.interruptions(name, fact))
+    lost_at = max((since for since, until in gaps if until > now), default=-inf)
+    return any(
+        one.began <= now <= one.grace_end and lost_at < one.end for one in view.memory.states.starts(name)
+    )
 
 
 def _uncovered(view: View, node: str, needs: Needs, unobserved: NodeEvidence | None) -> NodeEvidence | None:

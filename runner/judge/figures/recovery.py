@@ -62,7 +62,7 @@ def timing(window: Window, samples: Sequence[SampleResult], start: float) -> Tim
             if passed and not passed.finding.is_average:
                 failed_at = max(failed_at, _last_failure(window, [track], own, min(start, passed.t)))
     opens = window.frame.opens
-    return Timing(start - opens, max(0.0, failed_at - opens), start - opens + window.took_s.get(start, 0.0))
+    return Timing(start - opens, max(0.0, failed_at - opens), window.polls.answered(start) - opens)
 
 
 def _first_pass(samples: Sequence[SampleResult], start: float) -> Finding:
@@ -79,6 +79,7 @@ def _last_failure(
         if t < start - EPSILON and Seen.of(finding) in (Seen.FAILED, Seen.SILENT)
     ]
     failed_at = max(failures, default=frame.opens)
+    failed_at = min(failed_at, changed_after(window, tracks, failed_at, start))
     for track in tracks:
         # Waiting for a rise shows that there was none. Waiting for a poll or a baseline shows nothing.
         if fact := progress_fact(track.that):
@@ -91,6 +92,16 @@ def _last_failure(
         requests_s = [load.every for load in window.memory.loads.values()] if first.is_average else []
         failed_at = min(failed_at, first.measured_from - max([frame.sample_s, *requests_s]))
     return failed_at
+
+
+def changed_after(window: Window, tracks: Sequence[Track], since: float, start: float) -> float:
+    """Return how early a late response may have met the conditions that were unmet from ``since`` on."""
+    unmet = (
+        track.that
+        for track in tracks
+        if any(since <= t < start and one.answer is not Answer.HELD for t, one in track.all_results)
+    )
+    return window.polls.changed_after(since, start, unmet)
 
 
 def stage_windows(window: Window) -> dict[str, Window]:

@@ -27,6 +27,7 @@ from runner.predicates.connections.reported import graph_needs
 from runner.predicates.facts.bounds import examine_bound, needs_of
 from runner.predicates.facts.node_bounds import DEPTHS, examine_fact, examine_value, varies
 from runner.predicates.facts.where import over_selections
+from runner.predicates.logs.log import Log
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Predicate
 from runner.records.cause import BOUND, Cause
@@ -508,6 +509,12 @@ def predicates(*expressions: That) -> list[Predicate]:
     ]
 
 
+def facts_in(that: That) -> set[str]:
+    """Return the facts that an expression examines."""
+    bounds = {leaf.bound.fact for leaf in leaves(that) if isinstance(leaf, Is)}
+    return bounds.union(*(check.needs().facts for check in predicates(that)))
+
+
 def expressions(scenario: Scenario) -> Iterator[That]:
     """Yield every expression of a scenario."""
     yield from (expectation.that for expectation in scenario.expect)
@@ -575,6 +582,15 @@ def random_facts(scenario: Scenario) -> frozenset[str]:
     network = scenario.network
     query_lists = (network.observe, *(group.observe for group in network.groups))
     return frozenset(fact for queries in query_lists for query in queries or () for fact in query.random)
+
+
+def reads_logs(scenario: Scenario, that: That) -> bool:
+    """Return whether an expression awaits a log line, or examines a fact that ``observe`` takes from one."""
+    network = scenario.network
+    query_lists = (network.observe, *(group.observe for group in network.groups))
+    logged = {fact for queries in query_lists for query in queries or () if query.log for fact in query.facts}
+    awaits_line = awaits_witness(that) and any(isinstance(check, Log) for check in predicates(that))
+    return awaits_line or not logged.isdisjoint(facts_in(that))
 
 
 def probes(scenario: Scenario) -> dict[str, dict[str, Any]]:

@@ -45,6 +45,7 @@ from runner.judge.windows.evaluator import Evaluation
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.hidden_recoveries import HiddenRecoveries
 from runner.judge.windows.leaks import LeakSignal
+from runner.judge.windows.poll_dates import PollDates
 from runner.records.progress_limit import ProgressLimit
 from runner.records.standard_checks import NotChecked
 from runner.scenario.model import Expectation, Named, That
@@ -170,8 +171,7 @@ class Window:
         self.joint_track = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
         """The conjunction of the members that are evaluated at every sample."""
         self.nodes: dict[str, NodeResults] = {}
-        self.took_s: dict[float, float] = {}
-        """The time of a sample of a recovery → how much later its responses came."""
+        self.polls = PollDates(expectation.that)
         self._never_sampled: list[str] = []
         self.last_snapshot: Snapshot | None = None
         self.memory = FactHistory()
@@ -279,8 +279,8 @@ class Window:
         """Evaluate the expectation on a sample, and record the results."""
         t = view.now.t
         self.memory, self.units = view.memory, view.units
-        if self.phase == "after" and view.now.took_s:
-            self.took_s[t] = view.now.took_s
+        if self.phase == "after":
+            self.polls.feed(view)
         spans_heal = self.phase == "during" and any(
             t <= heal < t + view.now.took_s for heal in self.frame.heals
         )

@@ -5,12 +5,16 @@ Forbidden events, such as crashes and reorgs, count from the fault's command unt
 ``within`` allows forbidden log lines, changes and gaps until the window opens. It allows no safety failure,
 and a possible one is unknown. Required lines and ``gain`` count from the fault's start.
 
+If ``until`` ends a fault before ``within`` has passed, the window is the fault's last sample. It holds if the
+condition had failed before and is met then, and is unknown otherwise.
+
 After a ``crash_point``, or a ``churn`` that ends with a join, the deadline counts from the last start, but
 the window still closes ``within`` plus ``hold`` after the step.
 """
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -248,6 +252,21 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
         event_period = events_from, end
     return replace(
         frame, opens=start, deadline=start, closes=closes, spans=spans, origin=CALL, event_period=event_period
+    )
+
+
+def at_last_sample(whole: Frame, index: JournalIndex) -> Frame | None:
+    """Narrow a ``during`` window to the last sample before the heal; None if it has none, or flaps."""
+    if len(whole.heals) != 1 or whole.event_period is None or whole.heals[0] >= index.closed:
+        return None
+    (heal,), (onset,) = whole.heals, whole.onsets
+    during = range(bisect_left(index.samples, onset), bisect_left(index.samples, heal))
+    t = next((index.samples[n] for n in reversed(during) if index.answered[n] < heal), None)
+    if t is None:
+        return None
+    events = t, whole.event_period[1]
+    return replace(
+        whole, opens=t, deadline=t, closes=t, spans=((t, t),), event_period=events, is_last_sample=True
     )
 
 

@@ -15,10 +15,12 @@ from runner.judge.signals.sample_results import SampleResult
 from runner.judge.windows.frame import Frame
 from runner.judge.windows.window import Window
 from runner.records.verdict import Verdict
+from runner.scenario.model import Expectation, Is
 from tests.builders import journals
-from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from tests.builders.journals import Journal, World, chain, expect, names, scenario, that
 
-CRASH, ONSET = 7.0, 7.03
+CRASH, ONSET, VERIFIED = 7.0, 7.005, 7.03
+WITHIN = parse_duration("4s")
 
 
 def crashed(facts, *conditions, within="4s", **more):
@@ -44,7 +46,8 @@ def test_failover_time_is_the_start_of_the_last_pass(periods, true_s):
     result = crashed(failing(*periods), "ok", "no_crash")
     low, high = result.recovery_range_s
     assert (result.verdict, result.is_timed) == ("held", True)
-    assert low <= true_s <= result.recovery_s <= high <= low + 0.54
+    assert low <= true_s <= high <= low + 0.54
+    assert result.recovery_s == pytest.approx(true_s, abs=0.25)
 
 
 @pytest.mark.parametrize(("halt_s", "caveats"), [(0, 0), (4, 1)])
@@ -60,15 +63,15 @@ def test_blocks_in_flight_at_the_crash_are_no_failover(in_flight_s, more):
         return {"height": int(4 * (min(t, 7 + in_flight_s) if t < 10.2 else t))}
 
     result = crashed(facts, {"progress": {"fact": "height", **more}}, within="5s")
-    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(10.5 - ONSET))
+    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(10.25 - ONSET))
 
 
 def test_a_tolerated_failure_does_not_move_the_failover():
     result = crashed(failing((7, 9.2), (15, 16.2)), "ok", tolerate=parse_duration("2s"))
-    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(9.5 - ONSET))
+    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(9.25 - ONSET))
 
 
-@pytest.mark.parametrize(("until", "late_s"), [(13.2, pytest.approx(13.5 - ONSET)), (99, None)])
+@pytest.mark.parametrize(("until", "late_s"), [(13.2, pytest.approx(13.25 - ONSET)), (99, None)])
 def test_a_missed_failover_is_censored_at_its_deadline(until, late_s):
     result = crashed(failing((7, until)), "ok")
     assert (result.verdict, result.recovery_s, result.recovery_range_s) == ("violated", None, (4, None))
@@ -186,7 +189,7 @@ def halting(*halts):
 @pytest.mark.parametrize("halts", [[(9.5, 14)], [(11, 15.5)], [(7, 9), (11, 15)]])
 def test_a_halt_after_the_first_pass_belongs_to_the_failover(halts):
     result = crashed(halting(*halts), {"progress": "height"}, within="3s")
-    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(halts[-1][1] + 0.5 - ONSET))
+    assert (result.verdict, result.recovery_s) == ("held", pytest.approx(halts[-1][1] + 0.25 - ONSET))
 
 
 def test_a_longer_halt_never_gives_a_shorter_failover():
@@ -204,3 +207,120 @@ def test_the_usual_wait_for_a_block_is_no_failover(phase_s):
     result = crashed(lambda t: {"height": (t + phase_s) // 1.5}, {"progress": "height"}, within="1s")
     assert (result.verdict, result.recovery_range_s[0]) == ("held", 0)
     assert result.recovery_s <= 0.5
+
+
+def timed(journal, *conditions, within="4s", until=None):
+    """Judge a ``during`` expectation on the journal's step ``crash``."""
+    plan = scenario(expect("during", *conditions, of="crash", within=within), steps=("crash",))
+    plan = replace(plan, timeline=(plan.timeline[0].model_copy(update={"until": until and that(until)}),))
+    events = journal if isinstance(journal, list) else journal.events()
+    return judge(plan, events).expectations[0]
+
+
+def assert_contains(result, true_s, width_s=0.54):
+    low, high = result.recovery_range_s
+    assert result.verdict == "held"
+    assert low <= true_s <= high <= low + width_s
+    assert result.recovery_s == pytest.approx(true_s, abs=0.25)
+
+
+def survivors(facts, end=19.0):
+    return World(
+        names(3), lambda t, node: "refused" if node == "n1" and CRASH < t < end + 0.2 else facts(t, node)
+    )
+
+
+def restarted_n3(facts, *, at):
+    """A crash of n1 at 7 s. n3 was down before that, and ran again at ``at``."""
+    world = survivors(lambda t, node: "refused" if node == "n3" and 5.2 < t < at else facts(t, node))
+    return Journal(world, until=22).kill(5.2, at - 0.1, ["n3"], name="earlier").kill(CRASH, 19, ["n1"])
+
+
+@pytest.mark.parametrize("lacks_from", [0, 7.2], ids=["never-reported", "lost"])
+def test_a_restarted_node_that_lacks_the_fact_belongs_to_the_failover(lacks_from):
+    def facts(t, node):
+        return {} if node == "n3" and max(5.2, lacks_from) < t < 10.2 else {"ok": not 7 < t < 7.7}
+
+    assert_contains(timed(restarted_n3(facts, at=5.7), "ok"), 10.2 - ONSET)
+
+
+@pytest.mark.parametrize(("lacks_from", "verdict"), [(5.2, "held"), (7.2, "unknown")])
+def test_the_grace_ends_for_a_fact_that_the_node_has_reported(lacks_from, verdict):
+    def facts(t, node):
+        return {} if node == "n3" and lacks_from < t < 14.2 else {"ok": True}
+
+    result = timed(restarted_n3(facts, at=5.7), "ok", within="2s")
+    assert result.verdict == verdict
+    if verdict == "held":
+        assert_contains(result, 14.2 - ONSET)
+        assert result.caveats
+
+
+def test_a_node_counts_from_its_first_response():
+    def facts(t, node):
+        return {"ok": node != "n3" or not 5.2 < t < 7.7}
+
+    assert_contains(timed(restarted_n3(facts, at=7.4), "ok"), 7.7 - ONSET)
+
+
+@pytest.mark.parametrize("instead", [{}, "timeout"], ids=["absent", "silent"])
+def test_a_brief_lack_of_a_result_after_a_stale_pass_belongs_to_the_failover(instead):
+    world = survivors(lambda t, node: instead if node == "n3" and 7.7 < t < 9.2 else {"ok": True})
+    assert_contains(timed(Journal(world, until=22).kill(CRASH, 19, ["n1"]), "ok"), 9.2 - ONSET)
+
+
+def test_a_missed_sample_raises_only_the_upper_bound():
+    world = replace(survivors(lambda t, node: failing((7, 7.7))(t)), missed=lambda t: t == 9)
+    result = timed(Journal(world, until=22).kill(CRASH, 19, ["n1"]), "ok")
+    assert (result.recovery_s, result.recovery_range_s[1]) == pytest.approx((7.75 - ONSET, 9.5 - ONSET))
+
+
+@pytest.mark.parametrize(("kind", "width_s"), [("kill", 1.4), ("partition", 0.54)])
+def test_a_late_verification_does_not_shorten_the_failover(kind, width_s):
+    def facts(t, node):
+        return failing((7, 9.2))(t)
+
+    if kind == "kill":
+        journal = Journal(survivors(facts), until=22).kill(CRASH, 19, ["n1"])
+    else:
+        journal = Journal(World(names(3), facts), until=22).split(CRASH, 19, [["n1"], ["n2", "n3"]], "crash")
+    for event in journal.extra:
+        if event["event"] == "down":
+            event["t"] += 0.8
+        elif event["event"] == "beat" and not event["through"]:
+            event["since"] += 0.1
+    result = timed(journal, "ok")
+    assert_contains(result, 9.2 - ONSET, width_s)
+    assert result.recovery_s == pytest.approx(9.25 - ONSET)
+
+
+def test_the_range_begins_at_the_last_poll_of_a_node_that_responds_late():
+    """n2 leads from 8.2 s, but its response to the poll at 8.5 s arrives only in the sample at 9.5 s."""
+    world = survivors(lambda t, node: {"leads": node == ("n1" if t < 7.1 else "n2" if t > 9.2 else "")})
+    events = Journal(world, until=22).kill(CRASH, 19, ["n1"]).events()
+    for event in events:
+        if event["event"] == "sample" and (polled := {8.5: 8.0, 9.5: 8.5, 10: None}.get(event["t"], 0)) != 0:
+            event["nodes"]["n2"]["observed"] = {"leads": polled}
+    plan = scenario(
+        Expectation("one", "during", Is(bound="leads", share="exactly 1"), "crash", within=WITHIN)
+    )
+    low, high = judge(plan, events).expectations[0].recovery_range_s
+    assert (low, high) == pytest.approx((8 - VERIFIED, 9.5 - ONSET))
+
+
+@pytest.mark.parametrize(
+    ("outage", "until", "verdict"),
+    [
+        ((7, 8.2), "ok", "held"),
+        ((7, 8.2), None, "unknown"),
+        ((0, 0), "ok", "unknown"),
+        ((7, 99), "ok", "unknown"),
+    ],
+    ids=["failover", "no-until", "never-failed", "still-failing"],
+)
+def test_a_fault_that_until_ends_before_within_holds_only_after_a_failover(outage, until, verdict):
+    journal = Journal(survivors(lambda t, node: failing(outage)(t), 8.6), until=14).kill(CRASH, 8.6, ["n1"])
+    result = timed(journal, "ok", until=until)
+    assert (result.verdict, result.recovery_s is None) == (verdict, verdict != "held")
+    if verdict == "held":
+        assert_contains(result, 8.2 - ONSET)
