@@ -12,6 +12,9 @@ from runner.evidence.observed.fact_history import FactHistory
 from runner.evidence.observed.node_states import State
 from runner.evidence.observed.snapshot import Snapshot
 
+_STATUS_LAG_S = 0.5
+"""A node's status in a sample may be ``down`` or ``paused`` for this long before and after its stop."""
+
 
 @dataclass(frozen=True)
 class Instant:
@@ -81,13 +84,20 @@ class Instant:
         node_view = self.now.nodes.get(node)
         if node_view is None:
             return True
-        if self.is_failover and node_view.answers and node_view.status != "running":
-            stops = State.ABSENT, State.STOPPING, State.STOPPED
-            return not any(self.now.t in self.memory.states.spans(node, state) for state in stops)
+        if node_view.status == "running":
+            return True
+        if self.is_failover:
+            return bool(node_view.answers) and not self._is_stopped(node, until=self.now.t)
         if node_view.status == "starting":
             absent = self.memory.states.spans(node, State.ABSENT) if self.phase == "after" else ()
             return self.has_deadline and self.since + self.sample_s not in absent
-        return node_view.status == "running"
+        # Without the node that is just back, the first sample of a recovery would pass.
+        is_opening = self.phase == "after" and self.now.t < self.since + _STATUS_LAG_S
+        return is_opening and not self._is_stopped(node, until=self.now.t + _STATUS_LAG_S)
+
+    def _is_stopped(self, node: str, *, until: float) -> bool:
+        stops = (self.memory.states.spans(node, one) for one in (State.ABSENT, State.STOPPING, State.STOPPED))
+        return any(spans.overlapping(self.now.t, until) for spans in stops)
 
     def honest_until(self, node: str) -> float:
         """Return when a node ceases to be honest; inf if it never does."""

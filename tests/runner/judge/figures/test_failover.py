@@ -324,3 +324,10 @@ def test_a_fault_that_until_ends_before_within_holds_only_after_a_failover(outag
     assert (result.verdict, result.recovery_s is None) == (verdict, verdict != "held")
     if verdict == "held":
         assert_contains(result, 8.2 - ONSET)
+
+
+def test_a_sample_just_after_a_start_is_no_recovery_while_the_node_is_silent():
+    world = World(names(3), lambda t, node: "refused" if node == "n1" and 12.6 < t < 14.2 else chain(t))
+    events = Journal(world, until=24).kill(12.6, 12.8, ["n1"]).events()  # n1 starts at 12.9 s
+    [result] = judge(scenario(expect("after", "up", of="crash", within="4s")), events).expectations
+    assert result.recovery_range_s == pytest.approx((14 - 12.9, 14.5 - 12.9))
