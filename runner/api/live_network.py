@@ -23,6 +23,7 @@ from runner.records.run_directory import RunDirectory
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario import load
 from runner.scenario.checks.windows import CHECK_WITHIN_S
+from runner.scenario.timeline.steps import STEP_KEYS
 
 Condition = str | Mapping[str, Any] | Sequence["Condition"]
 """The value of a scenario's ``that``."""
@@ -41,6 +42,7 @@ def network(source: Source, **options: Unpack[Options]) -> Network:
     __tracebackhide__ = True
     process = start(source, options, led=True)  # ``led``: control requests drive the run, not a timeline
     try:
+        list(catalogue().builtin.values())  # import the faults now, not in the first injection
         start_error = process.await_steady()
         if not start_error:
             with suppress(ControlError):
@@ -147,11 +149,11 @@ class Network:
         evidence, so a fault that is healed too soon makes the run inconclusive.
         """
         __tracebackhide__ = True
-        faults = catalogue()
+        faults = (catalogue().get(key) for key in step.keys() - STEP_KEYS)
         if lasting is not None:
             step["for"] = duration(lasting)
         # A fault that needs a duration lasts for the rest of the run, unless it is healed earlier.
-        elif any(key in faults and not (faults[key].momentary or faults[key].stays) for key in step):
+        elif any(not (fault.momentary or fault.stays) for fault in faults if fault):
             step.setdefault("for", "rest")
         if wait:
             self._await_evidence()  # the new fault could hide the previous one's heal

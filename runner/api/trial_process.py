@@ -15,6 +15,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from faults.fault import catalogue
 from runner.api.diagnostic_log import diagnostic_log
 from runner.api.errors import InputError, SeatrialError
 from runner.api.export_targets import open_exports
@@ -36,7 +37,7 @@ from runner.reports.formatting import Paint, clean
 from runner.reports.progress import ProgressReporter
 from runner.scenario import load
 from runner.scenario.document.file_kinds import is_bare_network, top_level_keys
-from runner.scenario.model import Scenario
+from runner.scenario.model import Scenario, StepFields
 from runner.verification.claim import claims
 
 _LATE_IMPORTS = (
@@ -73,6 +74,9 @@ def _run(task: Mapping[str, Any], stop: Stop) -> dict[str, Any]:
 def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> dict[str, Any]:
     """Run a trial, emit its progress to the parent, write its reports, and return its outcome."""
     scenario, out = _load(request), Path(request.out)
+    if request.network_only:  # otherwise the first injection of each kind would wait for its validator
+        for model in (StepFields, *catalogue().builtin.values()):
+            model.model_rebuild()
     reporter = ProgressReporter() if request.progress else None
 
     def listen(event: Mapping[str, Any]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from functools import cached_property
 from math import inf
 from typing import Any
 
@@ -55,7 +56,7 @@ class Occurrence:
         ends = (inf if one.end is None else one.end for one in self.intervals)
         return max(ends) if self.claims & {"started", "restarted"} else inf
 
-    @property
+    @cached_property
     def starts_processes(self) -> bool:
         """Whether it starts new processes, at once or with its heal."""
         starting = {"down", "started", "restarted", "version", "interrupted_start"}
@@ -66,7 +67,7 @@ class Occurrence:
         """Whether its targets are away only while they restart, so that no scenario can lengthen that."""
         return bool(self.claims & {"restarted", "version"}) and "down" not in self.claims
 
-    @property
+    @cached_property
     def may_lose_data(self) -> bool:
         """Whether it does more to a disk than to stop its node."""
         return bool(
@@ -79,7 +80,7 @@ class Occurrence:
         """Whether it injects nothing, as a fault on zero nodes or a link without any impairment does."""
         return "undisturbed" in self.claims
 
-    @property
+    @cached_property
     def disturbances(self) -> tuple[Interval, ...]:
         """The intervals in which it can explain a failure. A new version or node is no lasting fault."""
         if self.is_control:
@@ -103,7 +104,7 @@ class Occurrence:
         """Whether it restarts each target at a time that is not planned."""
         return "crash_pause" not in self.claims and bool(self.claims & {"crash_point", "log_crash"})
 
-    @property
+    @cached_property
     def involved_nodes(self) -> frozenset[str]:
         """All nodes involved: the targets and the members of all sides."""
         return frozenset(self.targets) | frozenset(node for side in self.sides.values() for node in side)
