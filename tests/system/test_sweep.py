@@ -82,7 +82,17 @@ def test_a_control_claims_no_fault_and_lasts_as_long_as_a_fault(tmp_path):
     (file := tmp_path / "steps.yaml").write_text(STEPS)
     out = tmp_path / "runs"
     ended = seatrial(
-        "sweep", str(file), "--times", "1", "--brief", "-j", "2", "--out", str(out), "--json", within_s=240
+        "sweep",
+        str(file),
+        "--times",
+        "1",
+        "--brief",
+        "--jobs",
+        "2",
+        "--out",
+        str(out),
+        "--json",
+        within_s=240,
     )
     assert ended.code == 0, str(ended)
     verdicts = {}
