@@ -19,6 +19,7 @@ from runner.judge.excuses.other_faults import EDGE_S
 from runner.judge.live.live_judge import LiveJudge
 from runner.judge.live.statuses import ExpectationStatus as Pending
 from runner.judge.signals.expressions import awaits_witness, conjuncts, is_cumulative, leaves
+from runner.judge.standard.standard_frames import owed_recovery
 from runner.predicates.logs.log import REPORT_LAG_S
 from runner.predicates.standard.recovery import RECOVERY_HOLD_S
 from runner.reports.formatting import format_duration
@@ -93,8 +94,8 @@ class ExpectationStatus:
         # Leave out windows that have not opened yet, and ``during`` windows that have closed.
         pending = [window for window in self._judge.pending(now) if window.state != "waits"]
         pending = [window for window in pending if (window.phase, window.state) != ("during", "closed")]
-        if self._scenario.watch and not self._has_watch_opened(now):
-            pending = [window for window in pending if not is_watch(self._parts[window.name])]
+        if self._scenario.watch:
+            pending = [window for window in pending if self._is_owed(self._parts[window.name], now)]
         self._awaited = {}
         notices = [notice for window in pending for notice in self._notices(window, now)]
         return {
@@ -105,9 +106,13 @@ class ExpectationStatus:
             "until": self._timeline_end(),
         }
 
-    def _has_watch_opened(self, now: float) -> bool:
-        groups = self._judge.recoveries.groups(now)
-        return not groups or now >= watch_opens(self._scenario, groups[-1].end)
+    def _is_owed(self, part: Expectation, now: float) -> bool:
+        """Return False for a condition of ``stays healthy`` that does not apply, or not yet."""
+        if not is_watch(part):
+            return True
+        groups, quorums = self._judge.recoveries.groups(now), self._judge.history.quorums
+        has_opened = not groups or now >= watch_opens(self._scenario, groups[-1].end)
+        return has_opened and owed_recovery(part, groups, quorums, self._scenario.network) is not None
 
     def _timeline_end(self) -> float | None:
         """Return where the displayed timeline ends: when the longest window after the last fault would close.

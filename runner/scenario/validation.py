@@ -175,8 +175,9 @@ class Checker:
         if not (scenario.standard or scenario.network.standard_units):
             return scenario
         from runner.scenario.checks.standard_checks import bind  # the predicates are slow to import
+        from runner.scenario.standard.watch import default_watch
 
-        return bind(scenario, Derived())
+        return bind(replace(scenario, watch=scenario.watch or default_watch(scenario)), Derived())
 
     def _read_top_level(self) -> TopFields | None:
         """Check the format version and the top-level keys, and parse the simple top-level fields."""

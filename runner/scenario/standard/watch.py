@@ -20,6 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from faults.fields import Duration
 from runner.scenario.model import Expectation, Named, Scenario
 from runner.scenario.standard.deadline import deadline_of
 
@@ -31,6 +32,14 @@ AFTER_DEADLINE_S = 8.0
 def is_watch(expectation: Expectation) -> bool:
     """Return whether an expectation is this check."""
     return expectation.standard and expectation.name == WATCH
+
+
+def default_watch(scenario: Scenario) -> Duration | None:
+    """Return a ``watch`` if the only fault is a Byzantine group, whose harm no recovery would show."""
+    has_adversary = any(group.byzantine for group in scenario.network.groups)
+    if scenario.timeline or not (has_adversary and scenario.has_standard_recovery):
+        return None
+    return scenario.duration or Duration(deadline_of(scenario).seconds)
 
 
 def watch_opens(scenario: Scenario, faults_end: float) -> float:

@@ -88,6 +88,14 @@ def test_a_byzantine_node_that_looks_healthy_hides_no_failure_of_the_honest_ones
     assert check in failed(verdict_of(lambda t, node: chain(t) if node == "n4" else honest(t, node), since))
 
 
+@pytest.mark.parametrize(("byzantine", "result"), [(["n4"], "violated"), (["n3", "n4"], "held")])
+def test_without_a_timeline_the_honest_nodes_are_watched(byzantine, result):
+    groups = [{"count": 3, "use": "devnet"}, {"group": "evil", "use": "devnet", "byzantine": True}]
+    loaded = load({"seatrial": 2, "network": {"driver": "local", "nodes": groups}})
+    events = declared(Journal(World(NODES, lambda t, node: chain(min(t, 8))), 25.0), byzantine, None)
+    assert judge(loaded.scenario, events).verdict == result
+
+
 def test_what_a_node_did_before_its_step_still_counts():
     def facts(t, node):
         return chain(t, "x") if node == "n4" and 7 < t < 9 else chain(t)
