@@ -385,7 +385,9 @@ class _Reader:
             self._report.add(loc, "'candidate' needs the same 'versions' in every scenario: pass --network")
         elif byzantine := next((group.name for group in base.network.groups if group.byzantine), ""):
             text = f"a gate checks its candidate at every node, but the group '{byzantine}' is Byzantine"
-            self._report.add(("candidate",), f"{text}: declare it in a scenario's own network instead")
+            file = _network_file(series, raw) or series.file
+            self._invalid_networks.add(file)
+            self._report.found.append(Problem(file, 0, 0, f"{text}: remove 'byzantine', or that group"))
         elif not network_support.is_well_formed(content):
             if problems := network_support.load_series(series, self._survey).problems:
                 self._report_scenario_problems(problems, _network_file(series, raw), loc)

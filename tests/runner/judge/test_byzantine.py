@@ -13,6 +13,7 @@ from runner.scenario import load
 from tests.builders import journals
 from tests.builders.journals import ZERO, Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
+from tests.ci.marks import full_except
 
 pytestmark = pytest.mark.long
 
@@ -64,7 +65,7 @@ LIES = {
 
 
 @BOTH
-@pytest.mark.parametrize("lie", LIES)
+@pytest.mark.parametrize("lie", full_except(LIES, "another chain", "far ahead"))
 def test_what_a_byzantine_node_reports_is_no_counterexample(lie, since):
     def facts(t, node):
         return LIES[lie](t) if node == "n4" and t >= (since or 0) else chain(t)
