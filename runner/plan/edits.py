@@ -346,6 +346,7 @@ def is_past(occurrence: PlannedOccurrence, at_s: float) -> bool:
     has_lasting_effect = (
         occurrence.fault.stays
         or "started" in occurrence.fault.claims()  # the fault adds nodes to the network
+        or occurrence.kind == "byzantine"
         or any(span.end_s is None for span in occurrence.spans)
     )
     # ``end_s`` is provisional while batches are ``pending`` or the end of an activity is ``awaited``.

@@ -73,9 +73,9 @@ def _read(journal: Reader) -> tuple[JournalIndex, _Latencies]:
         if event["event"] == "load" and event["load"] in index.loads:
             for node, report in event["nodes"].items():
                 ranges = (range(first, last + 1) for first, last in parse_ranges(report.get("acked") or ""))
-                latencies[event["load"], node].update(
-                    zip(chain(*ranges), report.get("ms") or (), strict=True)
-                )
+                counted = index.loads[event["load"]].streams[node].acknowledged  # none by a Byzantine node
+                reported = zip(chain(*ranges), report.get("ms") or (), strict=True)
+                latencies[event["load"], node].update((n, ms) for n, ms in reported if n in counted)
     return index, latencies
 
 

@@ -25,9 +25,10 @@ def send_sample(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
         time_s = round(live.clock.timeline(snapshot.t), 6)
         if after_s is not None and time_s <= after_s:
             return False
+        claimed = {name: node.facts for name, node in snapshot.byzantine.items() if node.answers}
         facts = {
             node: {name: value for name, value in known.items() if not _is_internal(name)}
-            for node, known in live.watch.facts().items()
+            for node, known in {**live.watch.honest_facts(), **claimed}.items()
         }
         reply(json.loads(encode({"time_s": time_s, "facts": facts})))  # ``encode`` converts any value
         return True

@@ -1,5 +1,6 @@
 """Byzantine nodes owe no check and give no evidence. The honest nodes owe everything."""
 
+import json
 from random import Random
 
 import pytest
@@ -9,7 +10,9 @@ from faults.node_pool import Pool
 from faults.select import select
 from runner.judge.judge import index_of, judge
 from runner.judge.live.live_judge import LiveJudge
+from runner.records.journal import Reader
 from runner.scenario import load
+from runner.tables.requests import throughput_rows
 from tests.builders import journals
 from tests.builders.journals import ZERO, Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
@@ -194,6 +197,12 @@ def test_only_honest_nodes_acknowledge_writes_and_must_keep_them(since):
     (figures,) = verdict.workload.values()
     assert figures.sent == figures.acknowledged == 750 + (62 if since else 0)
     assert (figures.node_outage, figures.duplicated or 0) == (None, 0)
+
+
+def test_throughput_counts_only_honest_acknowledgements(tmp_path):
+    path = tmp_path / "journal.jsonl"
+    path.write_text("".join(f"{json.dumps(event)}\n" for event in with_writes(None, lambda *_: 1)))
+    assert {row[-1] for row in throughput_rows(Reader(path), 2.0)} == {37.5}
 
 
 def test_a_write_that_a_node_acknowledged_before_its_step_must_survive():

@@ -37,6 +37,15 @@ def test_a_sample_is_sent_as_it_arrives_and_a_slow_client_gets_the_newest(run):
     assert invalid[0][1]["refused"]
 
 
+def test_a_byzantine_node_stays_in_the_plan_and_in_the_samples(run):
+    run.ask(1.0, "inject", step={"byzantine": "n4"})
+    beyond_f = run.ask(20.0, "inject", step={"for": "1s", "pause": {"pick": "f"}})
+    sample = run.ask(20.2, "sample")
+    finish(run, 21.0)
+    assert beyond_f[0][1]["refused"]
+    assert sample[0][1]["facts"]["n4"]["height"] == 20
+
+
 def test_the_plan_does_not_grow_with_healed_faults_and_all_of_them_are_judged(run):
     sizes = []
     for n in range(1, 7):
