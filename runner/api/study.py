@@ -43,11 +43,8 @@ class Study:
         conclusive = [record for record in found.records if record.outcome != "inconclusive"]
         more: dict[Path, dict[Metric, list[Measurement]]] = {record.folder: {} for record in conclusive}
         # Reading journals takes time, so the default summary makes do with the verdicts' rounded latencies.
-        is_named = any(name.partition(":")[0] in LATENCIES for name in self.names)
-        if is_named or (not self.names and self._statistic != MEDIAN):
-            for record in (one for one in conclusive if one.verdict.workload):
-                with open_journal(record.folder) as journal:
-                    more[record.folder] = exact_latencies(latencies_by_phase(journal), self._statistic)
+        if self._statistic != MEDIAN or any(name.partition(":")[0] in LATENCIES for name in self.names):
+            more |= {one.folder: self._latencies(one.folder) for one in conclusive if one.verdict.workload}
         controls: dict[Path, Path] = {}
         if conclusive and any(own.needs_control for own in self._own.values()):
             controls = pair_with_controls(summarize(found)["trials"], _is_control)
@@ -63,6 +60,15 @@ class Study:
         with as_input_error():
             select(summary["groups"], summary["selected"])
         return summary
+
+    def _latencies(self, folder: Path) -> dict[Metric, list[Measurement]]:
+        try:
+            with open_journal(folder) as journal:
+                return exact_latencies(latencies_by_phase(journal), self._statistic)
+        except InputError as error:
+            if self._statistic == MEDIAN:
+                return {}  # the verdict's latencies remain, and their intervals include the rounding
+            raise InputError(f"{folder}: the latencies cannot be read: {'; '.join(error.reasons)}") from None
 
 
 def _is_control(folder: Path) -> bool:

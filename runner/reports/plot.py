@@ -193,7 +193,8 @@ def _row(title: str, metric: Metric, measured: Sequence[Estimate], panels: Seque
     limits = {estimate["limit"] for estimate in measured if estimate["censored"]}
     y_max = 100.0 if metric.quantity.unit == "%" else None
     shared_limit = limits.pop() if len(limits) == 1 else None
-    return Row(title, panels, limit_s=shared_limit, top=y_max)
+    is_mean = any(estimate["statistic"] == "mean" for estimate in measured)
+    return Row(title, panels, limit_s=shared_limit, top=y_max, is_linear=is_mean)
 
 
 def _x_value(group: Group, x_factor: Factor) -> str:

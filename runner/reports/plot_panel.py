@@ -79,6 +79,8 @@ class Row:
     panels: Sequence[Panel]
     limit_s: float | None = None
     top: float | None = None
+    is_linear: bool = False
+    """Whether the axis includes 0 even if the values span a wide range."""
 
     @property
     def has_censored(self) -> bool:
@@ -152,7 +154,8 @@ def draw(
     # Censored trials get a strip above the y scale, with a line per series.
     # ``row.top`` is a fixed axis maximum, if any.
     top = frame_top + (STRIP + LINE * (len(panel.series) - 1) if row.has_censored else 0)
-    scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
+    values = [*row.uncensored(), *([0.0] if row.is_linear else [])]
+    scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(values, bottom, top)
     max_title_length = int((right - left) / CHAR_WIDTH)
     on.text((left + right) / 2, y + 11, panel.title, room=max_title_length)
     _draw_y_grid(on, row, scale, left=left, right=right, top=top)

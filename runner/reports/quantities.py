@@ -251,7 +251,7 @@ def precision_notes(groups: Sequence[Group], metrics: Sequence[Metric]) -> list[
     if any(metric.name == "outage" and 0 in estimate["each"] for metric, estimate, _ in found):
         notes.append("An outage under 0.6 s, or about three request intervals, may be recorded as 0")
     if any(len(estimate["each"]) > estimate["trials"] for _, estimate, _ in found):
-        notes.append("Values that share a trial are not independent, so each trial counts once")
+        notes.append("Values that share a trial are not independent, so estimates count each trial once")
     if any(len(estimate["each"]) > 1 and not estimate["confidence"] for _, estimate, _ in found):
         notes.append("A figure without an interval needs more trials, or trials that differ")
     return notes

@@ -96,6 +96,15 @@ def test_the_default_interval_includes_the_rounding_of_the_verdicts(record):
     assert row.low < 1000 < row.high
 
 
+def test_a_damaged_journal_still_gives_the_median_latency_but_no_mean(record):
+    sweep = record("cut", takes(1000))
+    with (sweep.runs[0].folder / "journal.jsonl").open("a") as journal:
+        journal.write('{"t": 20, "event": "load"}\n')
+    assert sweep.table("latency").estimate[0] == pytest.approx(1000, rel=0.04)
+    with pytest.raises(seatrial.InputError):
+        sweep.table("latency", statistic="mean")
+
+
 def test_throughput_counts_acknowledgements_on_arrival_and_tables_have_wall_clock_times(record):
     (run,) = record("cut", takes(1000)).runs
     table = run.throughput()
