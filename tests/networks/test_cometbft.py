@@ -2,10 +2,12 @@
 
 import os
 import re
+import runpy
 import shutil
 
 import pytest
 
+import seatrial
 from tests.networks import program_installer
 from tests.networks.conftest import needs, verdicts
 from tests.networks.preset_facts import changed, promised, reported_facts
@@ -31,6 +33,18 @@ def test_scenario_with_partition_crash_and_clock_skew_holds(trial):
 def test_shipped_scenario_holds(trial, name):
     ended = trial(SCENARIOS / f"{name}.yaml", "--json").end(180)
     assert ended.code == 0, str(ended)
+
+
+@pytest.mark.parametrize("name", ["stabl"])
+def test_shipped_study_shows_that_a_partition_delays_transactions(trial, name):
+    trials = [
+        trial(SCENARIOS / f"{name}.yaml", "--json", "--param", f"fault={fault}")
+        for fault in ("partition", "control")
+    ]
+    assert [live.end(180).code for live in trials] == [0, 0]
+    sensitivity_s = runpy.run_path(str(SCENARIOS / f"{name}.py"))["sensitivity_s"]
+    # The requests of the partition's 10 s, out of 28 s, wait for 5 s on average.
+    assert 1.5 < sensitivity_s(*(seatrial.open_run(live.directory) for live in trials)) < 20
 
 
 @pytest.mark.parametrize("name", ["validators"])
