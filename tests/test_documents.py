@@ -150,7 +150,8 @@ def test_documented_commands_exist(page):
         options = {option for parameter in command.params for option in parameter.opts}
         for argument in rest[: rest.index("--") if "--" in rest else None]:
             assert not argument.startswith("-") or argument in options, arguments
-            assert not argument.startswith("scenarios/") or list(ROOT.glob(argument)), arguments
+            file = argument.partition(":")[0]  # a quantity is FILE:FUNCTION
+            assert not file.startswith("scenarios/") or list(ROOT.glob(file)), arguments
 
 
 def test_troubleshooting_messages_exist_in_the_source():
