@@ -112,6 +112,8 @@ def mutants(mistake, seed=0):
     sites = {}
     for file in FILES:
         for loc in paths(content(file)):
+            if loc[0] == "sweep" and len(loc) > 2 and isinstance(loc[2], str):
+                continue  # labels are free, and loading reads only the chosen one's value
             field = [seed, mistake.__name__, *(key if isinstance(key, str) else 0 for key in loc)]
             label = f"{field}{file.parent.name}/{file.name}{loc}"
             sites.setdefault(crc32(str(field).encode()), []).append((crc32(label.encode()), file, loc))
