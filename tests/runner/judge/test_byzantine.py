@@ -16,13 +16,14 @@ from runner.tables.requests import throughput_rows
 from tests.builders import journals
 from tests.builders.journals import ZERO, Journal, World, expect, names, scenario
 from tests.builders.workload_events import Load
-from tests.ci.marks import full_except
+from tests.ci.marks import full, full_except
 
 pytestmark = pytest.mark.long
 
 NODES = names(4)
 TURN, SPLIT, HEAL, END = 10.0, 22.0, 32.0, 56.0
 BOTH = pytest.mark.parametrize("since", [None, TURN], ids=["group", "step"])
+SLOW_BOTH = pytest.mark.parametrize("since", [full(None, id="group"), pytest.param(TURN, id="step")])
 
 
 def chain(t, *fork):
@@ -79,7 +80,7 @@ def test_what_a_byzantine_node_reports_is_no_counterexample(lie, since):
     assert [one.cause for one in verdict.not_checked].count("byzantine") == 1
 
 
-@BOTH
+@SLOW_BOTH
 @pytest.mark.parametrize(
     ("honest", "check"),
     [
@@ -107,7 +108,7 @@ def test_what_a_node_did_before_its_step_still_counts():
     assert failed(verdict_of(facts, TURN, ["n4"], crash("n4", TURN - 0.1))) >= {"no_conflict", "no_crash"}
 
 
-@BOTH
+@SLOW_BOTH
 def test_more_than_f_byzantine_nodes_may_halt_the_chain_but_excuse_nothing_else(since):
     def halted(t, node):
         return chain(min(t, 15))
@@ -119,7 +120,7 @@ def test_more_than_f_byzantine_nodes_may_halt_the_chain_but_excuse_nothing_else(
     assert failed(silent) == {"up"}
 
 
-@BOTH
+@SLOW_BOTH
 def test_byzantine_stake_counts_against_the_quorum_during_a_fault(since):
     verdict = verdict_of(lambda t, node: chain(SPLIT if SPLIT < t < HEAL else t), since, cut_off="n1")
     assert verdict.verdict == "held"
@@ -143,7 +144,7 @@ def test_a_step_that_never_ran_exempts_nobody():
     assert not index_of(declared(Journal(World(NODES), 8.0), ["n4"], TURN))[0].byzantine.since
 
 
-@BOTH
+@SLOW_BOTH
 @pytest.mark.parametrize(
     ("condition", "result"),
     [
