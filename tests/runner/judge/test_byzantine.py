@@ -69,7 +69,7 @@ LIES = {
 
 
 @BOTH
-@pytest.mark.parametrize("lie", full_except(LIES, "another chain", "far ahead"))
+@pytest.mark.parametrize("lie", full_except(LIES, "another chain"))
 def test_what_a_byzantine_node_reports_is_no_counterexample(lie, since):
     def facts(t, node):
         return LIES[lie](t) if node == "n4" and t >= (since or 0) else chain(t)
