@@ -52,7 +52,7 @@ from runner.judge.windows.frame import Frame
 from runner.judge.windows.recovery_wording import late_recovery
 from runner.judge.windows.stop_conditions import WatchedCondition, conditions
 from runner.judge.windows.window import Window
-from runner.judge.windows.window_bounds import as_checked, at_last_sample, frames_of
+from runner.judge.windows.window_bounds import as_checked, frames_of, from_until
 from runner.judge.windows.window_result import resolve
 from runner.plan.control_trial import control_expectations, without_control_targets
 from runner.records.checks import STANDARD
@@ -93,7 +93,7 @@ class Case:
 
     def without_figures(self) -> Case:
         """Return the case with only the windows that decide its result."""
-        return replace(self, stages={}, graces=self.graces if self.window.frame.is_last_sample else [])
+        return replace(self, stages={}, graces=self.graces if self.window.frame.is_from_until else [])
 
 
 @dataclass(frozen=True)
@@ -436,7 +436,7 @@ def _cases(
     if ends_early and expectation.phase == "during" and expectation.name not in index.checks:
         whole = frames_of(replace(expectation, within=None), index, proofs, units, rolling)
         frames = [
-            frame if frame.spans else at_last_sample(own, index) or frame
+            frame if frame.spans else from_until(own, index) or frame
             for frame, own in zip(frames, whole, strict=True)
         ]
 
@@ -729,7 +729,7 @@ def _resolve_case(case: Case) -> tuple[Window, Resolution]:
     """Return the window with the worst result, and that result."""
     results = [(window, resolve(window)) for window in (case.window, *case.wider)]
     (window, result), has_failed = results[0], any(grace.has_failed for grace in case.graces)
-    if window.frame.is_last_sample and not (has_failed and result.answer is Answer.HELD):
+    if window.frame.is_from_until and not (has_failed and result.answer is Answer.HELD):
         reason = f"'until' ended '{window.frame.occurrence}' before 'within', and no failover was seen"
         results[0] = window, unknown(reason, "let 'until' await the failover, or shorten 'within'")
     return min(results, key=lambda pair: SEVERITY[pair[1].answer])

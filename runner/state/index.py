@@ -116,8 +116,8 @@ class JournalIndex(Timeline):
     _last_reach: Reach | None = None
     samples: list[float] = field(default_factory=list)
     """The sample times, excluding missed samples."""
-    answered: list[float] = field(default_factory=list)
-    """For each of those samples, when its last new value arrived."""
+    triggering_samples: list[tuple[str, float]] = field(default_factory=list)
+    """A step, and the time of a sample that met its ``when`` or ``until``."""
     reports: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
     """Self-reported (time, version) per node, recorded on change and once after each start."""
     accepted_stops: Container[Stop] = ()
@@ -337,13 +337,16 @@ class JournalIndex(Timeline):
         changed_at, probes_pass = float(event["since"]), bool(event["through"])
         transitions.append((changed_at, probes_pass))
 
+    def _trigger(self, event: run.TriggerEvent) -> None:
+        if event.get("met") and self.samples:
+            self.triggering_samples.append((event["step"], self.samples[-1]))
+
     def _sweep(self, event: evidence.SweepEvent) -> None:
         self.reachability_scans.append((float(event["at"]), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
         t = float(event["t"])
         self.samples.append(t)
-        self.answered.append(t + event.get("took_s", 0.0))
         if "unattributed" in event or (event.get("key") and self.unattributed):
             self.unattributed.append((t, event.get("unattributed", ())))
         for node, entry in (event.get("nodes") or {}).items():

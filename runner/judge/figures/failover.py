@@ -9,7 +9,7 @@ not met the condition. From that pass on the window's own results count, except 
 For ``progress``, any later halt beyond the stall time extends the failover, unless such halts keep recurring,
 as the turns of a stopped proposer do. The wait for a poll, or for a block that takes no longer than before
 the faults, only raises the upper bound. The true time lies after the last poll that showed a failure or a
-silence, and a gap moves that bound back. A gap after the failover raises the upper bound.
+silence, and a gap moves that bound back. If no failure was seen, a gap raises the upper bound.
 """
 
 from __future__ import annotations
@@ -171,7 +171,7 @@ def _flap_time(window: Window, grace: Grace, *, is_held: bool) -> Timing | None:
     if is_held and met_at - frame.opens < seconds:
         seconds, low_s = met_at - frame.opens, min(low_s, max(0.0, failed_at - frame.opens))
     seconds = max(low_s, _between_polls(grace, samples, frame.opens + seconds) - frame.opens)
-    if gaps and (resumed := next((t for t in passes if t > gaps[-1]), None)):
+    if gaps and not grace.has_failed and (resumed := next((t for t in passes if t > gaps[-1]), None)):
         high_s = max(high_s, grace.polls.answered(resumed) - frame.opens)
     return Timing(min(seconds, high_s), max(0.0, frame.opens + low_s - grace.in_effect), high_s)
 

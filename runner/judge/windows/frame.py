@@ -33,8 +33,8 @@ class Frame:
     """When the fault took effect, for each span."""
     heals: tuple[float, ...] = field(default=(), kw_only=True)
     """When the fault's removal began, for each flap."""
-    is_last_sample: bool = field(default=False, kw_only=True)
-    """Whether the window is only the fault's last sample, because ``until`` ended it before ``within``."""
+    is_from_until: bool = field(default=False, kw_only=True)
+    """Whether the window begins where ``until`` was met, because that ended the fault before ``within``."""
     faults: tuple[str, ...] = field(default=(), kw_only=True)
     """For a standard recovery: all the overlapping faults that share it."""
     excused_from: float = inf

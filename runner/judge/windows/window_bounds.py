@@ -5,8 +5,8 @@ Forbidden events, such as crashes and reorgs, count from the fault's command unt
 ``within`` allows forbidden log lines, changes and gaps until the window opens. It allows no safety failure,
 and a possible one is unknown. Required lines and ``gain`` count from the fault's start.
 
-If ``until`` ends a fault before ``within`` has passed, the window is the fault's last sample. It holds if the
-condition had failed before and is met then, and is unknown otherwise.
+If ``until`` ends a fault before ``within`` has passed, the window begins with the sample that met ``until``.
+It holds if the condition had failed before and is met from then on, and is unknown otherwise.
 
 After a ``crash_point``, or a ``churn`` that ends with a join, the deadline counts from the last start, but
 the window still closes ``within`` plus ``hold`` after the step.
@@ -14,7 +14,6 @@ the window still closes ``within`` plus ``hold`` after the step.
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
@@ -255,19 +254,18 @@ def _clipped(frame: Frame, opens: float, closes: float) -> Frame:
     )
 
 
-def at_last_sample(whole: Frame, index: JournalIndex) -> Frame | None:
-    """Narrow a ``during`` window to the last sample before the heal; None if it has none, or flaps."""
-    if len(whole.heals) != 1 or whole.event_period is None or whole.heals[0] >= index.closed:
+def from_until(whole: Frame, index: JournalIndex) -> Frame | None:
+    """Narrow a ``during`` window to the samples since ``until`` was met; None if it was not, or for flaps."""
+    if len(whole.heals) != 1 or whole.event_period is None:
         return None
-    (heal,), (onset,) = whole.heals, whole.onsets
-    during = range(bisect_left(index.samples, onset), bisect_left(index.samples, heal))
-    t = next((index.samples[n] for n in reversed(during) if index.answered[n] < heal), None)
-    if t is None:
+    (heal,), (onset,), step = whole.heals, whole.onsets, index.occurrences[whole.occurrence].step
+    met = next((t for name, t in index.triggering_samples if name == step and onset <= t < heal), None)
+    if met is None:
         return None
-    events = t, whole.event_period[1]
-    return replace(
-        whole, opens=t, deadline=t, closes=t, spans=((t, t),), event_period=events, is_last_sample=True
-    )
+    # It still opens at the onset, so that a value counts even if it was polled just before that sample.
+    events = met, whole.event_period[1]
+    spans = ((met, heal),)
+    return replace(whole, opens=onset, closes=heal, spans=spans, event_period=events, is_from_until=True)
 
 
 def _ended_too_soon(occurrence: str) -> Frame:

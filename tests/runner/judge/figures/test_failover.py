@@ -269,10 +269,11 @@ def test_a_brief_lack_of_a_result_after_a_stale_pass_belongs_to_the_failover(ins
     assert_contains(timed(Journal(world, until=22).kill(CRASH, 19, ["n1"]), "ok"), 9.2 - ONSET)
 
 
-def test_a_missed_sample_raises_only_the_upper_bound():
-    world = replace(survivors(lambda t, node: failing((7, 7.7))(t)), missed=lambda t: t == 9)
+@pytest.mark.parametrize(("outage", "met_at", "high"), [((7, 7.7), 7.75, 8), ((0, 0), 7.2525, 9.5)])
+def test_a_missed_sample_raises_the_upper_bound_if_it_may_hide_the_only_failure(outage, met_at, high):
+    world = replace(survivors(lambda t, node: failing(outage)(t)), missed=lambda t: t == 9)
     result = timed(Journal(world, until=22).kill(CRASH, 19, ["n1"]), "ok")
-    assert (result.recovery_s, result.recovery_range_s[1]) == pytest.approx((7.75 - ONSET, 9.5 - ONSET))
+    assert (result.recovery_s, result.recovery_range_s[1]) == pytest.approx((met_at - ONSET, high - ONSET))
 
 
 @pytest.mark.parametrize(("kind", "width_s"), [("kill", 1.4), ("partition", 0.54)])
@@ -320,7 +321,11 @@ def test_the_range_begins_at_the_last_poll_of_a_node_that_responds_late():
 )
 def test_a_fault_that_until_ends_before_within_holds_only_after_a_failover(outage, until, verdict):
     journal = Journal(survivors(lambda t, node: failing(outage)(t), 8.6), until=14).kill(CRASH, 8.6, ["n1"])
-    result = timed(journal, "ok", until=until)
+    events = journal.add("trigger", 8.55, step="crash", when="", met=True).events()
+    for event in events:
+        if event["event"] == "sample" and event["t"] == 8.5:  # a late response to the previous poll
+            event["nodes"]["n3"]["observed"] = {"ok": 8.3}
+    result = timed(events, "ok", until=until)
     assert (result.verdict, result.recovery_s is None) == (verdict, verdict != "held")
     if verdict == "held":
         assert_contains(result, 8.2 - ONSET)
