@@ -622,7 +622,7 @@ def _window_view(
         occurrence=frame.occurrence,
         deadline=frame.deadline,
         seam=frame.event_period[1] if frame.event_period and window.phase == "during" else inf,
-        is_failover=isinstance(window, Grace),
+        is_failover=isinstance(window, Grace) or frame.is_from_until,
         is_standard=window.expectation.standard,
         split_at=frame.split_at,
     )

@@ -20,7 +20,7 @@ from tests.builders import journals
 from tests.builders.journals import Journal, World, chain, expect, names, scenario, that
 
 CRASH, ONSET, VERIFIED = 7.0, 7.005, 7.03
-WITHIN = parse_duration("4s")
+ONE_LEADER = Is(bound="leads", share="exactly 1")
 
 
 def crashed(facts, *conditions, within="4s", **more):
@@ -209,9 +209,11 @@ def test_the_usual_wait_for_a_block_is_no_failover(phase_s):
     assert result.recovery_s <= 0.5
 
 
-def timed(journal, *conditions, within="4s", until=None):
+def timed(journal, condition, within="4s", until=None):
     """Judge a ``during`` expectation on the journal's step ``crash``."""
-    plan = scenario(expect("during", *conditions, of="crash", within=within), steps=("crash",))
+    condition = that(condition) if isinstance(condition, str) else condition
+    expectation = Expectation("failover", "during", condition, "crash", within=parse_duration(within))
+    plan = scenario(expectation, steps=("crash",))
     plan = replace(plan, timeline=(plan.timeline[0].model_copy(update={"until": until and that(until)}),))
     events = journal if isinstance(journal, list) else journal.events()
     return judge(plan, events).expectations[0]
@@ -302,10 +304,7 @@ def test_the_range_begins_at_the_last_poll_of_a_node_that_responds_late():
     for event in events:
         if event["event"] == "sample" and (polled := {8.5: 8.0, 9.5: 8.5, 10: None}.get(event["t"], 0)) != 0:
             event["nodes"]["n2"]["observed"] = {"leads": polled}
-    plan = scenario(
-        Expectation("one", "during", Is(bound="leads", share="exactly 1"), "crash", within=WITHIN)
-    )
-    low, high = judge(plan, events).expectations[0].recovery_range_s
+    low, high = timed(events, ONE_LEADER).recovery_range_s
     assert (low, high) == pytest.approx((8 - VERIFIED, 9.5 - ONSET))
 
 
@@ -336,3 +335,12 @@ def test_a_sample_just_after_a_start_is_no_recovery_while_the_node_is_silent():
     events = Journal(world, until=24).kill(12.6, 12.8, ["n1"]).events()  # n1 starts at 12.9 s
     [result] = judge(scenario(expect("after", "up", of="crash", within="4s")), events).expectations
     assert result.recovery_range_s == pytest.approx((14 - 12.9, 14.5 - 12.9))
+
+
+def test_the_leader_that_the_next_fault_hits_counts_until_then():
+    def facts(t, node):
+        return "refused" if node == "n2" and 8.9 < t < 12.2 else {"leads": node == ("n2" if t > 8.2 else "")}
+
+    journal = Journal(survivors(facts, 8.6), until=16).kill(CRASH, 8.6, ["n1"]).kill(8.9, 12, ["n2"], "next")
+    journal.add("trigger", 8.55, step="crash", when="", met=True)
+    assert_contains(timed(journal, ONE_LEADER, until="leads"), 8.2 - ONSET)
