@@ -9,9 +9,9 @@ with seatrial.network(sys.argv[1]) as net:
     for sample in net.samples():
         for node, facts in sample.facts.items():
             if facts.get("leader") and facts["term"] > term:
-                if cut:
-                    cut.heal()
-                term, cut = facts["term"], net.inject(isolate=node, wait=False)
+                term, cut, earlier = facts["term"], net.inject(isolate=node, wait=False), cut
+                if earlier:
+                    earlier.heal()
                 print(f"{sample.time_s:5.2f} s: {node} leads term {term}")
         if sample.time_s > 30:
             break

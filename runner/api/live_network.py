@@ -62,7 +62,7 @@ class Sample:
     """One poll of all nodes, ``time_s`` seconds after the steady state.
 
     ``facts`` maps each node that responded to its known facts, as ``where`` sees them. A block is a list of
-    its height and hash. A Byzantine node has only its identity.
+    its height and hash. A Byzantine node has the facts that it reports.
     """
 
     time_s: float

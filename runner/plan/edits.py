@@ -265,6 +265,8 @@ def cancel_steps(plan: Plan, steps: Collection[str], at_s: float) -> Plan:
     }
     # Its next occurrence may not be planned yet. Such an occurrence is listed in ``next_draws``.
     cancelled |= {draw.name for step, draw in plan.next_draws.items() if step in steps}
+    if not cancelled:
+        return plan
     activated = {**start_by_step, **plan.activated}
     # Replan. The planner skips the ``withdrawn`` names, and keeps the start times in ``activated``.
     return planning.again(replace(plan, withdrawn=plan.withdrawn | cancelled, activated=activated))
