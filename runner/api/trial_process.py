@@ -75,8 +75,9 @@ def _run_trial(request: TrialRequest, stop: Stop, listeners: list[Listener]) -> 
     """Run a trial, emit its progress to the parent, write its reports, and return its outcome."""
     scenario, out = _load(request), Path(request.out)
     if request.network_only:  # otherwise the first injection of each kind would wait for its validator
-        for model in (StepFields, *catalogue().builtin.values()):
-            model.model_rebuild()
+        StepFields.model_rebuild()
+        for fault in catalogue().builtin.values():
+            fault.model_rebuild()
     reporter = ProgressReporter() if request.progress else None
 
     def listen(event: Mapping[str, Any]) -> None:
