@@ -8,14 +8,13 @@ model.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from pydantic import model_validator
 
-from faults.fields import Targets, Values
-from faults.graph_targets import selector_graphs
+from faults.fields import Targets, Values, graph_criterion
 from faults.model import NetworkModel
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided, in_order
 from faults.participants import Participants
@@ -164,8 +163,16 @@ class Fault(Values):
 
     def graphs_needed(self) -> frozenset[str]:
         """Return the names of the live graphs that ``choose`` reads."""
+        criteria = (graph_criterion(selector.by) for selector in self._selectors())
+        return frozenset(graph for _, graph in filter(None, criteria))
+
+    def aims(self) -> list[Targets]:
+        """Return the selectors that have a ``where``."""
+        return [selector for selector in self._selectors() if selector.where is not None]
+
+    def _selectors(self) -> Iterator[Targets]:
         # The fault itself may be a node selector, and so may any of its fields.
-        return frozenset(selector_graphs([self, *vars(self).values()]))
+        return _selectors_in([self, *vars(self).values()])
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
         """Return the fault's units: the nodes or links that are faulted and healed individually, in order.
@@ -291,6 +298,14 @@ class Fault(Values):
     def required_traffic(self, chosen: Chosen) -> tuple[list[str], list[str]] | None:
         """Return the nodes that must all send for the fault to have an effect, and their receivers."""
         return None
+
+
+def _selectors_in(value: object) -> Iterator[Targets]:
+    if isinstance(value, Targets):
+        yield value
+    elif isinstance(value, Mapping | tuple | list):
+        for item in value.values() if isinstance(value, Mapping) else value:
+            yield from _selectors_in(item)
 
 
 def catalogue() -> Registry[type[Fault]]:

@@ -587,8 +587,8 @@ class Targets(Values):
     participant: ParticipantsField | None = None
     """Keeps only the clients of these participants: ``2`` or ``[1, 2]``."""
     where: BoundField | None = None
-    """Keeps only nodes whose fact satisfies this comparison at the time of selection. If none matches while a
-    response is outstanding, the step waits up to 10 s, or with ``when`` until its ``within`` ends.
+    """Keeps only nodes whose fact satisfies this comparison. A step polls the fact as its fault strikes, and
+    a miss makes the run inconclusive. If too few nodes match, the step waits for at most its ``within``.
     """
     but: NamesField | None = None
     """Excludes these nodes. It accepts the same names as ``of``."""

@@ -5,25 +5,13 @@ Results depend only on the graph and the step's seeded generator, which breaks t
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
-from faults.fields import Targets, graph_criterion
 from faults.node_pool import Adjacency, ChoiceError, Pool, Undecided
 
 if TYPE_CHECKING:
     import rustworkx as rx
-
-
-def selector_graphs(value: object) -> Iterator[str]:
-    """Yield the graphs named by ``by`` in a node selector, or in a collection of selectors."""
-    if isinstance(value, Targets):
-        if criterion := graph_criterion(value.by):
-            _, graph = criterion
-            yield graph
-    elif isinstance(value, Mapping | tuple | list):
-        for item in value.values() if isinstance(value, Mapping) else value:
-            yield from selector_graphs(item)
 
 
 def rank(names: Sequence[str], measure: str, graph: str, pool: Pool) -> list[str]:

@@ -73,7 +73,7 @@ def _apply_filters(wanted: Targets, candidates: frozenset[str], pool: Pool) -> l
     if wanted.where is not None:
         if not pool.facts:
             raise Undecided(str(wanted.where))
-        nodes = _filter_by_bound(wanted.where, nodes, pool)
+        nodes = filter_by_bound(wanted.where, nodes, pool)
     if wanted.but:
         _, excluded = _resolve_names(wanted.but, pool)
         nodes = [n for n in nodes if n.name not in excluded]
@@ -458,7 +458,7 @@ def _resolved_facts(bound: Bound, pool: Pool) -> Mapping[str, Mapping[str, Any]]
     return {n: {**facts, bound.fact: flags[n]} if n in flags else facts for n, facts in pool.facts.items()}
 
 
-def _filter_by_bound(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> list[NodeInfo]:
+def filter_by_bound(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> list[NodeInfo]:
     """Return the nodes that satisfy a bound.
 
     A node without a comparable value satisfies neither the bound nor its negation. Raises ChoiceError, with

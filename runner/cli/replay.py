@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from runner.cli.shared import console, inputs
+from runner.cli.shared import inputs
 from runner.cli.shared.options import AllowExec, JsonFlag, NoColor, Quiet, RunFolder
 
 EPILOG = (
@@ -39,7 +39,7 @@ def replay(
         ),
     ] = None,
 ) -> None:
-    """Rerun a trial with the same scenario, seed and target nodes."""
+    """Rerun a trial with the same scenario, seed and target nodes. A 'where' selects its nodes again."""
     from runner.advised_commands import command
     from runner.api.loading import require_secrets
     from runner.cli.shared.trial_results import TrialOptions, finish
@@ -57,16 +57,9 @@ def replay(
         json=json,
         quiet=quiet,
         color=not no_color,
-        choices=recorded_choices(events),
+        choices=recorded_choices(events, scenario),
         phase=next((float(e.get("phase", 0.0)) for e in events if e["event"] == "steady"), 0.0),
         allow_exec=allow_exec,
         watches_deadline=True,
     )
-    for step in scenario.timeline:
-        if getattr(step.fault, "where", None) and not quiet:
-            again = command("run", folder / "scenario.yaml", seed=options.seed, allow_exec=allow_exec)
-            console.note(
-                f"note: '{step.name}' hits the same nodes, even if they do not meet its 'where' now; "
-                f"to select them again: {again}"
-            )
     finish([run_trial(str(run), scenario, options)], options)

@@ -88,6 +88,7 @@ from runner.scenario.model import Expectation, Network
 from runner.scenario.standard.deadline import deadline_of
 
 TICK_S = 0.05
+MIN_WAIT_S = 0.0001
 MAX_START_WAIT_S = 60.0
 """The longest extension of a run for nodes that are still starting, beyond their start-up grace."""
 NO_SAMPLES_TIMEOUT_S = 60.0
@@ -199,7 +200,7 @@ class LiveRun:
         self._calls = CallRounds(self, plan.seed)
         self._periods = Periods(self.clock, self.watch, self.write, self._calls)
         self._watch_period = WatchPeriod(self.clock, self.watch, self.write, watch_s, watch_flags)
-        self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis, self._periods.postpones)
+        self.triggers = Triggers(self, self._genesis, self._periods.postpones)
         self._steady_state = SteadyStateWait(self, phase * self.observation.sampling_interval_s, TICK_S)
         self._phase, self._gate_check = phase, GateCheck(gate_needs, needs_all_checks=needs_all_checks)
         self.activities = Activities(self, self._scenario, log, self._events.put)
@@ -334,6 +335,7 @@ class LiveRun:
             )
         )
         self.scheduler.on_begun.append(lambda change, at: self.activities.on_change(change))
+        self.scheduler.on_begun.append(lambda change, at: self.triggers.on_change(self.scheduler.plan))
 
     def _write_header(self) -> None:
         """Journal the ``run`` event, which describes the scenario, the nodes and this machine."""
@@ -553,6 +555,7 @@ class LiveRun:
         self.scheduler.set_plan(awaiting_stops(self.scheduler.plan))
         for occurrence in self._plan.occurrences:
             self._write_step(occurrence)
+        self.triggers.on_change(self.scheduler.plan)
 
     def _adopt(self, derived: Derived) -> None:
         """Plan again with the adapted standard checks, on whose deadline the steps may depend."""
@@ -677,6 +680,8 @@ class LiveRun:
             self.end("abort", result.abort or result.unmet, "unrecovered" if result.is_unrecovered else "")
         elif result.plan is not None:
             self.switch_plan(result.plan)
+            if not self._ended:
+                self.if_reachable(self._keep_faults_on_time)
 
     def switch_plan(self, plan: Plan) -> None:
         """Switch to a new plan, and journal its new or changed fault occurrences."""
@@ -687,6 +692,7 @@ class LiveRun:
             if old_occurrences.get(occurrence.name) != occurrence:
                 self._write_step(occurrence)
         self.if_reachable(lambda: self.reachability.watch(plan))
+        self.triggers.on_change(plan)
 
     def _write_step(self, occurrence: PlannedOccurrence) -> None:
         emit(self.write, StepEvent, **journal_entries.step(occurrence, self.clock.zero or 0.0))
@@ -706,18 +712,25 @@ class LiveRun:
 
         Afterwards, poll the log sizes and retry the deferred control replies.
         """
+        if self.clock.zero is not None:
+            due_s = min(self.triggers.due_s, self.triggers.aim.due_s)
+            wait_s = min(wait_s, max(due_s - self.clock.timeline(), MIN_WAIT_S))
         slice_end = self.clock.now() + wait_s + SLICE_S
         while (event := self.clock.next_event(self._events, wait_s)) is not None:
             if event["event"] == "control":
                 ControlRequests(self).handle(event["message"], event["reply"])
             else:
                 self.agent_events.dispatch(event)
+            self.triggers.aim.recheck()
             if self.lease.is_active:
                 self.if_reachable(self.lease.renew_if_due)
             wait_s = 0.0  # wait only for the first event
             at_least -= 1
             if at_least <= 0 and self.clock.now() > slice_end:
                 break
+        self.triggers.aim.recheck()
+        if self.clock.timeline() >= self.triggers.due_s:
+            self.after_sample()
         self._log_archive.poll_if_due()
         self.run_control.retry_replies()
 

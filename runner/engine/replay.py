@@ -7,6 +7,7 @@ from typing import Any
 
 from faults.fault import Chosen, NodeInfo
 from runner.networks.drivers import nodes_of
+from runner.scenario.document.references import names_in
 from runner.scenario.loader import Discovery
 from runner.scenario.model import Network, Scenario
 
@@ -21,11 +22,16 @@ def recorded_discovery(stored: Scenario) -> Discovery:
     return survey
 
 
-def recorded_choices(events: list[dict[str, Any]]) -> dict[str, Any]:
+def recorded_choices(events: list[dict[str, Any]], scenario: Scenario) -> dict[str, Any]:
     """Read each fault's targets from the journal: occurrence name → ``faults.fault.Chosen``.
 
     The journal's key ``trial`` is the occurrence name, and ``draws`` has the random values per node.
+    Steps that select by a fact are left out, with those that refer to them: other nodes may match now.
     """
+    references = {step.name: names_in(step.fault) for step in scenario.timeline}
+    aimed = {step.name for step in scenario.timeline if step.fault.aims()}
+    while dependents := {name for name in references.keys() - aimed if references[name] & aimed}:
+        aimed |= dependents
     return {
         str(event["trial"]): Chosen(
             tuple(event["targets"]),
@@ -33,5 +39,5 @@ def recorded_choices(events: list[dict[str, Any]]) -> dict[str, Any]:
             draws=event.get("draws") or {},
         )
         for event in events
-        if event["event"] == "step"
+        if event["event"] == "step" and event["step"] not in aimed
     }

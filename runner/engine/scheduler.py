@@ -30,8 +30,8 @@ LEAD_S = 0.05
 """Lead time of a triggered change; longer than the round trip to the agents."""
 INTERACTIVE_LEAD_S = 2 * LEAD_S
 """Lead time of an interactive change, so that several hosts apply it together."""
-SINGLE_HOST_LEAD_S = 0.02
-"""Lead time with one host, covering only planning. A late change is applied on arrival."""
+SINGLE_HOST_LEAD_S = 0.002
+"""Lead time with one host, which has no other to wait for. A late change is applied on arrival."""
 DRY_RUN_LEAD_S = 3600.0
 """Lead time of dry-run changes, which are cancelled immediately."""
 BASELINE_KEY = "normal"
@@ -201,14 +201,25 @@ class Scheduler:
         """Return the earliest timeline time for a change that is added while the run is in progress.
 
         The change needs some lead time, so that all hosts receive it before it is due and apply it together.
-        One host needs less, but the shorter lead is used only if no planned change is about to start.
-        Otherwise the two changes could be applied in the wrong order.
+        One host needs less, but the change must follow those that are about to start. Otherwise they could be
+        applied in the wrong order.
         """
-        now, next_change_s = self._clock.timeline(), self.next_at()
-        can_start_sooner = not self._fleet.several and (
-            next_change_s is None or next_change_s > now + INTERACTIVE_LEAD_S
-        )
-        return now + (SINGLE_HOST_LEAD_S if can_start_sooner else INTERACTIVE_LEAD_S)
+        now = self._clock.timeline()
+        if self._fleet.several:
+            return now + INTERACTIVE_LEAD_S
+        imminent = self._change_times[: bisect_right(self._change_times, now + INTERACTIVE_LEAD_S)]
+        return max([now, *imminent[-1:]]) + SINGLE_HOST_LEAD_S
+
+    @property
+    def is_changing(self) -> bool:
+        """Whether a change is being applied or is about to be, so that a new one would be held back."""
+        next_change_s = self.next_at()
+        return next_change_s is not None and next_change_s <= self._clock.timeline() + INTERACTIVE_LEAD_S
+
+    @property
+    def lead_s(self) -> float:
+        """The shortest lead time of a triggered change."""
+        return LEAD_S if self._fleet.several or self.is_changing else SINGLE_HOST_LEAD_S
 
     def heal(self) -> str:
         """Replace all pending changes with an immediate heal; return its key. Raises LinkError."""

@@ -1,17 +1,18 @@
 """Evaluates the conditions of steps (``when``, ``until``), rolling faults and aborts.
 
-Conditions are evaluated after each sample. A met condition schedules its change ``LEAD_S`` ahead, so that all
-hosts apply it together.
+Conditions are evaluated after each sample, and ``where`` also when its step is due. A met condition schedules
+its change a lead time ahead, so that all hosts apply it together.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
+from math import inf
 
-from faults.fields import Targets
+from faults.fields import Duration
 from faults.node_pool import ChoiceError
-from runner.engine.clock import RunClock
+from runner.engine.aim import Aim, AimContext, Sighting
 from runner.engine.completed_starts import CompletedStarts
 from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.interim_read_back import preceded_steps
@@ -22,20 +23,22 @@ from runner.engine.scheduler import LEAD_S
 from runner.engine.stop_wait import with_ended_stops
 from runner.engine.wait_notices import WaitNotices
 from runner.evidence.findings.finding import Answer, Finding
-from runner.judge.live.live_judge import LiveJudge
 from runner.judge.signals.expressions import restrict_to
+from runner.networks.agents.link import LinkError
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
 from runner.records.events.evidence import PostponedEvent
 from runner.records.events.run import ProgressEvent, TriggerEvent
-from runner.records.events.writing import Write, emit
+from runner.records.events.writing import emit
 from runner.scenario.checks.windows import wait_deadline
 from runner.scenario.model import Abort, Step, That
 
-REDRAW_S = 0.6
-"""Targets are redrawn at the last sample before an occurrence, so that it starts on time."""
-GRAPH_WAIT_S = 10.0
-"""Maximum delay of a step whose targets depend on a graph or a response that is still unknown."""
+AHEAD_S = 0.6
+"""A step that needs no facts is scheduled at the last sample before it is due, so that it starts on time."""
+SELECTION_WAIT_S = 10.0
+"""How long a step waits for a graph or, without ``within``, for a node that matches its ``where``."""
+_MEASURED_BEFORE = frozenset({"reset", "rejected", "starved"})
+"""The claims whose evidence needs a measurement between the selection of the targets and the fault."""
 SETTLE_S = 1.0
 """Minimum delay before a roll's next batch is decided, so that stale responses have expired."""
 
@@ -59,16 +62,16 @@ class Triggers:
     """Evaluates the run-time conditions that start or end steps, or abort the run."""
 
     def __init__(
-        self,
-        clock: RunClock,
-        watch: LiveJudge,
-        write: Write,
-        genesis: Genesis,
-        awaits_period: Callable[[str], bool] = lambda step: False,
+        self, live: AimContext, genesis: Genesis, awaits_period: Callable[[str], bool] = lambda step: False
     ) -> None:
         """``awaits_period`` returns whether a step must wait for the ``measure`` of a step above it."""
         self._awaits_period = awaits_period
-        self._clock, self._watch, self._write = clock, watch, write
+        self._live, self._clock, self._watch, self._write = live, live.clock, live.watch, live.write
+        self.aim = Aim(live)
+        self.due_s = inf
+        """The timeline time at which ``evaluate`` is due even without a new sample."""
+        self._unmatched: dict[str, str] = {}
+        """Step → why its targets could not be selected at the last attempt."""
         self._genesis = genesis
         self._genesis_unknown_at = 0.0
         """The latest timeline time at which a step found the genesis time unknown."""
@@ -85,9 +88,9 @@ class Triggers:
         self._unrecovered: set[str] = set()
         """The steps that have given up waiting for a recovery."""
         self._halt_waits: dict[str, HaltWait] = {}
-        self._starts = CompletedStarts(watch)
+        self._starts = CompletedStarts(live.watch)
         self._notices = WaitNotices()
-        self._unread = preceded_steps(watch.scenario)
+        self._unread = preceded_steps(live.watch.scenario)
         self.awaits_read_back = ""
         """The step that can start once the writes have been read back; see ``has_read_back``."""
 
@@ -118,12 +121,19 @@ class Triggers:
         for step in steps:
             self._recoveries.pop(step, None)
             self._selecting_since.pop(step, None)
+            self._unmatched.pop(step, None)
             self._recovered_at.pop(step, None)
             self._unrecovered.discard(step)
             self._halt_waits.pop(step, None)
 
+    def on_change(self, plan: Plan) -> None:
+        """Note that the plan or the active faults have changed, which may let a step select its targets."""
+        if any(plan.steps[name].fault.aims() for name in plan.open_steps):
+            self.due_s = 0.0
+
     def evaluate(self, plan: Plan) -> TriggerOutcome:
         """Evaluate all pending conditions."""
+        self.due_s = inf
         try:
             return self._evaluate(plan)
         except PlanError as error:
@@ -171,18 +181,18 @@ class Triggers:
     def _start_if_due(self, plan: Plan, step: Step, now: float) -> tuple[Plan, str]:
         """Add an unscheduled step to the plan once it has nothing left to wait for.
 
-        A step may wait for four things, in this order: the chain's genesis time to be known, its own start
-        time, the network's recovery from earlier steps with their periods, and its ``when`` condition.
+        A step may wait for five things, in this order: the chain's genesis time to be known, its own start
+        time, the network's recovery from earlier steps with their periods, its ``when`` condition, and a node
+        that matches its ``where``.
 
         Return the plan, which is unchanged while the step waits, and the reason if the step can never start
         (otherwise an empty string).
         """
         # The earliest time at which the step may start, or None if that is still unknown.
         opens_s = planning.opens_at(plan, step.name, self.genesis_s())
-        # True if the step repeats, and only needs to select new targets for its next occurrence.
-        redraws_targets = step.name in plan.next_draws
+        is_repeat = step.name in plan.next_draws
         # A start such as ``next epoch`` or ``epoch 3`` ("nth") is counted from the genesis time.
-        if step.at is not None and step.at.anchor in ("next", "nth") and not redraws_targets:
+        if step.at is not None and step.at.anchor in ("next", "nth") and not is_repeat:
             if self.genesis_s() is None:
                 return plan, self._await_genesis(step.name, now)
             if opens_s is not None and step.at.anchor == "next":
@@ -191,18 +201,24 @@ class Triggers:
             self._follow_recovery(plan, step, now)
             if self._awaits_period(step.name):
                 return plan, ""
+        if opens_s is None:
+            return plan, ""
         # Decide slightly before the step is due, so that the agents get it in time.
-        advance_s = REDRAW_S if redraws_targets or _is_on_its_own(plan, step, opens_s) else LEAD_S
-        if opens_s is None or now < opens_s - advance_s:
+        if _is_aimed(plan, step):
+            decides_s = opens_s - self._lead_s(step)
+            self.due_s = min(self.due_s, decides_s if now < decides_s else inf)
+        else:
+            decides_s = opens_s - (AHEAD_S if is_repeat or _is_on_its_own(plan, step, opens_s) else LEAD_S)
+        if now < decides_s:
             return plan, ""
         if step.after_recovery:
             unmet = self._await_recovery(step.name, now)
             if step.name not in self._recovered_at:
                 return plan, unmet
             opens_s = max(opens_s, self._recovered_at[step.name])
-        if step.when is None or redraws_targets:  # no condition is left to wait for
-            return self._start_on_time(plan, step, opens_s, now)
-        if now < opens_s:
+        if step.when is None:
+            return self._start(plan, step, opens_s, now)
+        if now < opens_s or (is_repeat and not self._is_sampled_since(opens_s)):
             return plan, ""
         if not step.fault.awaits_halts():
             return self._start_if_condition_met(plan, step, step.when, opens_s, now)
@@ -233,15 +249,48 @@ class Triggers:
             boundary_s += plan.scenario.network.units[unit]
         return boundary_s
 
-    def _start_on_time(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
-        """Schedule a step at ``due_s``, or later if the agents could not receive it by then."""
+    def _is_sampled_since(self, at_s: float) -> bool:
+        snapshot = self._watch.history.snapshot
+        return snapshot is not None and self._clock.timeline(snapshot.t) >= at_s
+
+    def _lead_s(self, step: Step) -> float:
+        """Return the lead time of a step's fault: the shortest one if it reacts to a fact."""
+        reacts = step.when is not None or bool(step.fault.aims())
+        return (
+            self._live.scheduler.lead_s if reacts and not step.fault.claims() & _MEASURED_BEFORE else LEAD_S
+        )
+
+    def _start(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
+        """Schedule a step at ``due_s``, or as soon as its targets can be selected and the agents be told."""
         if self._awaits_graph(step, now):
             return plan, ""
-        earliest_s = now + LEAD_S
-        new_plan, unmet = self._activate(plan, step, max(earliest_s, due_s))
-        if new_plan is not plan:
-            self._record_postponement(step, due_s, earliest_s)
-        return new_plan, unmet
+        if _is_aimed(plan, step):
+            return self._start_if_matched(plan, step, due_s, now)
+        try:
+            return self._activate(plan, step, due_s, None), ""
+        except PlanError as error:
+            return plan, f"a step could not be scheduled: {error}"
+
+    def _start_if_matched(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
+        """Select a step's targets by a fresh poll, and strike at once. Wait if no selection is possible."""
+        if self._live.scheduler.is_changing:  # the facts would age while the new change is held back
+            return plan, ""
+        if step.name not in self._unmatched or self.aim.has_matches(step):
+            try:
+                sighting = self.aim.sight(step)
+                if sighting.facts:
+                    return self._activate(plan, step, due_s, sighting), ""
+                self._unmatched[step.name] = "no node responds"
+            except (PlanError, LinkError) as error:
+                problems = error.problems if isinstance(error, PlanError) else ()
+                self._unmatched[step.name] = "; ".join(one.text for one in problems) or str(error)
+        since_s = due_s if step.when else self._selecting_since.setdefault(step.name, now)
+        within, reason = step.within or Duration(SELECTION_WAIT_S), self._unmatched[step.name]
+        if now <= wait_deadline(within, plan.scenario.network.units, since_s):
+            self._announce(f"start '{step.name}'", reason, now)
+            return plan, ""
+        emit(self._write, TriggerEvent, step=step.name, when=reason, met=False)
+        return plan, f"'{_next_name(plan, step)}' found no target within {within}: {reason}"
 
     def _start_if_condition_met(
         self, plan: Plan, step: Step, condition: That, opens_s: float, now: float
@@ -251,42 +300,32 @@ class Triggers:
         Return the resulting plan, and the reason if the wait timed out (otherwise an empty string).
         """
         finding = self._watch.evaluate(condition, since=opens_s)
-        is_overdue = now > wait_deadline(step.within, plan.scenario.network.units, opens_s)
         if finding.answer is Answer.HELD:
-            if self._awaits_graph(step, now):
-                return plan, ""
-            new_plan, unmet = self._activate(plan, step, now + LEAD_S)
-            if unmet and not is_overdue and self._may_match_later(step):
-                self._announce(f"start '{step.name}'", unmet, now)
-                return plan, ""
-            if unmet or new_plan is not plan:
+            new_plan, unmet = self._start(plan, step, opens_s, now)
+            if new_plan is not plan:
                 emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
             return new_plan, unmet
-        if is_overdue:
+        if now > wait_deadline(step.within, plan.scenario.network.units, opens_s):
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
             return (
                 plan,
-                f"'{step.name}' was never started: its condition was not met within {step.within} "
-                f"({finding.reason})",
+                f"'{_next_name(plan, step)}' was never started: its condition was not met within "
+                f"{step.within} ({finding.reason})",
             )
         self._announce(f"start '{step.name}'", finding.reason, now)
         return plan, ""
 
-    def _may_match_later(self, step: Step) -> bool:
-        """Return whether a step selects its targets by facts, which some node does not report now."""
-        snapshot = self._watch.history.snapshot
-        has_silent_node = snapshot is not None and not all(node.answers for node in snapshot.nodes.values())
-        return has_silent_node and isinstance(step.fault, Targets) and step.fault.where is not None
-
     def _record_postponement(self, step: Step, due_s: float, start_s: float) -> None:
-        """Journal that a step with a fixed time starts more than ``REDRAW_S`` after it was due.
+        """Journal that a step with a fixed time starts more than ``AHEAD_S`` after it was due.
 
         That margin is the time normally allowed for selecting targets. The judge decides whether the start is
         too late. ``due_s`` and ``start_s`` are timeline seconds; the event gives them on the run clock.
         """
-        if step.at is not None and start_s > due_s + REDRAW_S:
+        if step.at is None or step.when is not None or start_s <= due_s + AHEAD_S:
+            return
+        is_protocol = step.at.anchor in ("next", "nth")  # timed by a protocol boundary, such as an epoch
+        if is_protocol or step.within is None:  # otherwise the scenario allows the wait
             timeline_origin = self._clock.zero or 0.0
-            is_protocol = step.at.anchor in ("next", "nth")  # timed by a protocol boundary, such as an epoch
             due, start = timeline_origin + due_s, timeline_origin + start_s
             emit(self._write, PostponedEvent, step=step.name, due=due, start=start, protocol_time=is_protocol)
 
@@ -352,58 +391,45 @@ class Triggers:
     def _awaits_graph(self, step: Step, now: float) -> bool:
         """Return whether a due step should wait, because a graph that selects its targets is unknown.
 
-        The step waits for at most ``GRAPH_WAIT_S``. Reading an unknown graph raises ChoiceError.
+        The step waits for at most ``SELECTION_WAIT_S``. Reading an unknown graph raises ChoiceError.
         """
         try:
             for name in step.fault.graphs_needed():
                 self._watch.graph(name)
         except ChoiceError:
-            return self._may_wait(step, now)
+            return now < self._selecting_since.setdefault(step.name, now) + SELECTION_WAIT_S
         return False
 
-    def _may_wait(self, step: Step, now: float) -> bool:
-        return now < self._selecting_since.setdefault(step.name, now) + GRAPH_WAIT_S
-
-    def _activate(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
-        """Schedule a step at ``at_s``; return the new plan, or the old plan and an error.
-
-        There is no error yet if a node that has still to respond may be the missing target.
-        """
+    def _activate(self, plan: Plan, step: Step, due_s: float, sighting: Sighting | None) -> Plan:
+        """Schedule a step at ``due_s``, or later if the agents could not get it by then. Raises PlanError."""
         began_s = self._clock.timeline()
-        try:
+        at_s = max(due_s, began_s + self._lead_s(step))
+        facts = sighting.facts if sighting else None
+        activated = planning.activate(plan, step.name, at_s, facts=facts, graphs=self._watch.graph)
+        now = self._clock.timeline()
+        earliest = now + LEAD_S if step.fault.graphs_needed() else 0.0
+        has_waited = step.after_recovery or step.when is not None or sighting is not None
+        if has_waited and now > max(at_s, began_s + LEAD_S):
+            earliest = earliest or now + self._lead_s(step) + (now - began_s)  # planning again takes as long
+        if earliest > at_s:
+            # A large graph or a long timeline has used up the lead time. Schedule the step again with the
+            # same targets, but later, so that the fault keeps its duration.
+            chosen = {one.name: one.chosen for one in activated.index.by_name(step.name)}
             activated = planning.activate(
-                plan, step.name, at_s, facts=self._watch.facts(), graphs=self._watch.graph
+                replace(plan, choices={**plan.choices, **chosen}), step.name, earliest
             )
-            now = self._clock.timeline()
-            earliest = now + LEAD_S if step.fault.graphs_needed() else 0.0
-            has_waited = (step.after_recovery or step.when is not None) and step.name not in plan.next_draws
-            if has_waited and now > at_s:
-                earliest = earliest or now + LEAD_S + (now - began_s)  # planning again takes as long
-            if earliest > at_s:
-                # A large graph or a long timeline has used up the lead time. Schedule the step again with
-                # the same targets, but later, so that the fault keeps its duration.
-                chosen = {
-                    occurrence.name: occurrence.chosen
-                    for occurrence in activated.occurrences
-                    if occurrence.step == step.name
-                }
-                plan_with_targets = replace(plan, choices={**plan.choices, **chosen})
-                activated = planning.activate(plan_with_targets, step.name, earliest)
-            self._selecting_since.pop(step.name, None)
-            return activated, ""
-        except PlanError as error:
-            snapshot = self._watch.history.snapshot
-            is_response_due = snapshot and any(
-                node.status == "running" and node.answers is None for node in snapshot.nodes.values()
-            )
-            if is_response_due and self._may_wait(step, self._clock.timeline()):
-                return plan, ""
-            return plan, f"a step could not be scheduled: {error}"
+        self._selecting_since.pop(step.name, None)
+        self._unmatched.pop(step.name, None)
+        self._record_postponement(step, due_s, at_s)
+        if sighting is not None:
+            for occurrence in activated.index.by_name(_next_name(plan, step))[:1]:
+                self.aim.follow(occurrence, sighting, activated)
+        return activated
 
     def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:
         """Return the plan with the step's active occurrences ended if its ``until`` condition holds."""
         for occurrence in plan.occurrences:
-            if occurrence.step != step.name or occurrence.start_s > now:
+            if occurrence.step != step.name or not self._is_sampled_since(occurrence.start_s):
                 continue
             if occurrence.end_s and occurrence.end_s <= now + LEAD_S:  # it is about to end anyway
                 continue
@@ -411,7 +437,7 @@ class Triggers:
             finding = self._watch.evaluate(step.until, since=occurrence.start_s)
             if finding.answer is Answer.HELD:
                 emit(self._write, TriggerEvent, step=step.name, when=f"until: {finding.reason}", met=True)
-                plan = planning.finish(plan, occurrence.name, now + LEAD_S)
+                plan = planning.finish(plan, occurrence.name, now + self._live.scheduler.lead_s)
             else:
                 self._announce(f"end '{occurrence.name}'", finding.reason, now)
         return plan
@@ -482,13 +508,22 @@ class Triggers:
         return ""
 
 
-def _is_on_its_own(plan: Plan, step: Step, opens_s: float | None) -> bool:
+def _is_aimed(plan: Plan, step: Step) -> bool:
+    """Return whether a step's next occurrence selects its targets by facts."""
+    return bool(step.fault.aims()) and (step.name not in plan.next_draws or step.reselects)
+
+
+def _next_name(plan: Plan, step: Step) -> str:
+    return plan.next_draws[step.name].name if step.name in plan.next_draws else step.name
+
+
+def _is_on_its_own(plan: Plan, step: Step, opens_s: float) -> bool:
     """Return whether a step's targets can be selected a sample early, so that it does not follow a poll."""
-    if opens_s is None or step.after_recovery or step.when is not None:
+    if step.after_recovery or step.when is not None:
         return False
     spans = [span for one in plan.occurrences for span in one.spans]
     changes = [span.start_s for span in spans if span.start_s != opens_s] + [span.end_s for span in spans]
-    return not any(t is not None and 0 <= opens_s - t <= REDRAW_S + SETTLE_S for t in changes)
+    return not any(t is not None and 0 <= opens_s - t <= AHEAD_S + SETTLE_S for t in changes)
 
 
 def _abort_hold_s(abort: Abort, plan: Plan) -> float:

@@ -249,7 +249,8 @@ def describe_modifiers(step: Step) -> list[str]:
         parts.append("not reverted")
     if step.repeat:
         parts.append(
-            f"{step.repeat.times} times, every {step.repeat.every}"
+            f"{step.repeat.times} times"
+            + (f", every {step.repeat.every}" if step.repeat.every else "")
             + (", with new targets each time" if step.repeat.redraw else "")
         )
     if step.until is not None:

@@ -66,7 +66,7 @@ class PlannedOccurrence:
 
 @dataclass(frozen=True)
 class NextDraw:
-    """The next occurrence of a step with ``redraw``, whose targets depend on the facts at its start."""
+    """The next occurrence of a repeated step, whose start or targets depend on observations."""
 
     name: str
     at_s: float

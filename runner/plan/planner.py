@@ -11,6 +11,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from math import inf
 from types import MappingProxyType
 from typing import Any
 
@@ -41,6 +42,8 @@ __all__ = [
 ]
 
 MAX_REHEARSED_STEPS = 50
+ON_TIME_S = 0.1
+"""An occurrence that has waited for longer delays the later ones by as much."""
 
 Facts = Mapping[str, Mapping[str, Any]]
 
@@ -93,8 +96,7 @@ def activate(
     (node → fact → value) are used for ``where``, and ``graphs`` to select by the live peer graph. Steps that
     depend on this one are planned too.
 
-    A step with ``redraw`` chooses new targets for each repeat, so it may need to be activated once per
-    repeat.
+    A repeated step is activated once per occurrence, if those wait or choose their targets by observations.
 
     Raises PlanError if no node matches or a limit would be exceeded, and KeyError if the step is not open.
     """
@@ -330,28 +332,23 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
 
     Raises Undecided if the step cannot be planned yet, and ChoiceError or TimeError if it is invalid.
     """
-    start = _start_time(step, state)
-    repeat_count, every_s = 1, 0.0
-    if step.repeat is not None:
-        repeat_count, every_s = step.repeat.times, times.seconds(step.repeat.every, state.units)
+    origin_s = at_s = _start_time(step, state)  # later starts are whole intervals from ``origin_s``
+    repeat_count, every = (step.repeat.times, step.repeat.every) if step.repeat else (1, None)
+    every_s = times.seconds(every, state.units) if every else None
     planned: list[PlannedOccurrence] = []
-    previous_was_delayed = False  # whether it began after its nominal time, having waited for facts
     for number in range(repeat_count):
         name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
         if name in state.plan.withdrawn:
             break
-        nominal_s = spans.round_time(start + number * every_s)
-        at_s = nominal_s
-        if planned:
-            previous = planned[-1]
-            # The end of an activity, or of a rolling fault with pending batches, is not known in advance.
-            is_activity = step.fault.beside
-            if not (previous.pending or is_activity):
-                at_s = _start_without_overlap(previous, nominal_s, every_s, was_delayed=previous_was_delayed)
-            at_s = state.plan.activated.get(name, at_s)  # a start decided at run time takes precedence
-        previous_was_delayed = at_s > nominal_s
         try:
-            if planned and _reuses_first_targets(step):
+            if planned:
+                at_s = _next_start(planned[-1], origin_s, number, every_s)
+                if name in state.plan.activated:  # a start decided at run time takes precedence
+                    delay_s, at_s = state.plan.activated[name] - at_s, state.plan.activated[name]
+                    origin_s += delay_s if delay_s > ON_TIME_S else 0.0
+                elif step.when is not None or every_s is None:
+                    raise Undecided("its condition")
+            if planned and not step.reselects:
                 chosen = planned[0].chosen
             else:
                 chosen = _choose_targets(step, name, number, at_s, state, earlier=planned)
@@ -361,19 +358,10 @@ def _plan_occurrences(step: Step, state: _PlannerState) -> list[PlannedOccurrenc
                 raise
             state.index.next_draws[step.name] = NextDraw(name, at_s)
             break
-        planned.append(_schedule_occurrence(step, name, number, at_s, chosen, state))
+        planned.append(_schedule_occurrence(step, name, number, spans.round_time(at_s), chosen, state))
         state.span_count += len(planned[-1].spans)
         size_limits.check_spans(step, state.span_count)
     return planned
-
-
-def _reuses_first_targets(step: Step) -> bool:
-    """Return whether a step's repeats keep the targets of its first occurrence.
-
-    They do, except with ``redraw`` or for a fault with its own schedule (``timed``), such as churn.
-    """
-    redraws = step.repeat is not None and step.repeat.redraw
-    return not (step.fault.timed or redraws)
 
 
 def _dependencies_are_planned(step: Step, state: _PlannerState) -> bool:
@@ -382,20 +370,23 @@ def _dependencies_are_planned(step: Step, state: _PlannerState) -> bool:
     return all(state.index.by_name(dependency) for dependency in dependencies)
 
 
-def _start_without_overlap(
-    previous: PlannedOccurrence, nominal_s: float, every_s: float, *, was_delayed: bool
-) -> float:
-    """Return the start of a repeat: ``nominal_s``, or the end of the ``previous`` occurrence if later.
+def _next_start(previous: PlannedOccurrence, origin_s: float, number: int, every_s: float | None) -> float:
+    """Return when the occurrence with the index ``number`` is due. Raises TimeError if it would overlap.
 
-    Only a previous occurrence that itself ``was_delayed`` may postpone the repeat. Any other overlap means
-    that the interval ``every_s`` is too short, and raises TimeError.
+    Without an interval, it is due at the end of the ``previous`` one, and never while that is unknown.
     """
-    if previous.end_s is None or (previous.end_s > nominal_s and not was_delayed):
+    is_end_unknown = bool(previous.pending) or previous.awaited
+    if every_s is None:
+        return inf if is_end_unknown or previous.end_s is None else previous.end_s
+    due_s = spans.round_time(origin_s + number * every_s)
+    if is_end_unknown or previous.fault.beside:
+        return due_s
+    if previous.end_s is None or spans.round_time(previous.end_s - previous.start_s) > every_s:
         raise times.TimeError(
             f"the step repeats every {every_s:g}s, but each occurrence lasts longer than that;"
             " increase 'every' or shorten 'for'"
         )
-    return max(nominal_s, previous.end_s)
+    return max(due_s, previous.end_s)
 
 
 def _start_time(step: Step, state: _PlannerState) -> float:
@@ -465,16 +456,18 @@ def _node_pool(
     departed = departed_nodes([*state.timed, *earlier_timed], at_s)
     duration_s = _duration_s(step, state.units)
     end_s = _latest_end_s(step, at_s, duration_s, state.units)
-    # A repeat that selects new targets (``redraw``) has its own observations; others use those of the step.
-    is_redrawn_repeat = number > 0 and step.repeat is not None and step.repeat.redraw
-    observation_key = name if is_redrawn_repeat else step.name
+    observation_key = name if number else step.name
+    # Without ``redraw``, the same matches give the same targets.
+    draw = number if step.fault.timed or (step.repeat and step.repeat.redraw) else 0
     return Pool(
         nodes=plan.nodes,
-        rng=random.Random(f"{_seed_of(plan, step.name)}/{number}"),
+        rng=random.Random(f"{_seed_of(plan, step.name)}/{draw}"),
         quorum=plan.scenario.network.quorum,
         facts=state.facts.get(observation_key, {}),
         graphs=state.graphs.get(observation_key),
-        hits=StepTargets(plan.steps, state.index, step.name, at_s),
+        hits=StepTargets(
+            plan.steps, state.index, step.name, at_s, earlier[-1].chosen.targets if earlier else ()
+        ),
         busy=state.busy(step, at_s, end_s),
         absent=(absent_nodes(plan.scenario, state.index, at_s) - started) | departed,
         left=departed,

@@ -12,28 +12,35 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
     """The targets of other steps, by selector.
 
     A step name resolves to its latest occurrence started by ``at_s``, or to its first if none has started.
+    The name of the step that is ``asking`` resolves to ``own``, the targets of its previous occurrence.
     """
 
     def __init__(
-        self, steps: Collection[str], occurrences: OccurrenceIndex, asking: str, at_s: float
+        self,
+        steps: Collection[str],
+        occurrences: OccurrenceIndex,
+        asking: str,
+        at_s: float,
+        own: tuple[str, ...] = (),
     ) -> None:
         self._steps = steps
         self._occurrences = occurrences
         self._requester = asking
         self._at_s = at_s
+        self._own = own
 
     def __contains__(self, word: object) -> bool:
-        """Return whether the selector ``word`` (as in ``STEP.SIDE``) names a step besides the requester."""
+        """Return whether the selector ``word`` (as in ``STEP.SIDE``) names a step."""
         if not isinstance(word, str):
             return False
         step, _, _ = word.partition(".")
-        return step != self._requester and step in self._steps
+        return step in self._steps
 
     def __iter__(self) -> Iterator[str]:
-        return (step for step in self._steps if step != self._requester)
+        return iter(self._steps)
 
     def __len__(self) -> int:
-        return len(self._steps) - (1 if self._requester in self._steps else 0)
+        return len(self._steps)
 
     def __getitem__(self, word: str) -> tuple[str, ...]:
         """Return the nodes that a selector names: ``STEP``, ``STEP.N``, ``STEP.SIDE`` or ``STEP.N.SIDE``.
@@ -43,6 +50,8 @@ class StepTargets(Mapping[str, tuple[str, ...]]):
         if the targets have not been chosen yet, and ChoiceError if the occurrence or side does not exist.
         """
         step, *suffixes = word.split(".")
+        if step == self._requester:
+            return self._own
         number = suffixes.pop(0) if suffixes and suffixes[0].isdigit() else None
         occurrences = self._candidates(word, step, number)
         started = [occurrence for occurrence in occurrences if occurrence.start_s <= self._at_s]

@@ -74,6 +74,8 @@ __all__ = [
     "Toolkit",
 ]
 
+MAX_REPEATS = 1000
+
 
 class Is(Targets):
     """Compares a fact on selected nodes: ``{is: height >= 100, of: miners, share: 80%}``."""
@@ -228,6 +230,8 @@ class Flap(Modifier):
     """Length of one on-off cycle."""
     for_: DurationField | None = Field(default=None, alias="for")
     """How long the fault is active in each cycle. Default: half of ``every``."""
+    redraw: bool = False
+    """Whether to select the targets again for each cycle. Each is then an occurrence, as in ``repeat``."""
 
     @property
     def lasting(self) -> Duration:
@@ -238,12 +242,16 @@ class Flap(Modifier):
 class Repeat(Values):
     """Repeats a step. Its occurrences are named ``STEP.1``, ``STEP.2`` and so on."""
 
-    times: Annotated[int, Field(ge=1, le=1000)]
+    times: Annotated[int, Field(ge=1, le=MAX_REPEATS)]
     """Number of occurrences, at most 1000."""
-    every: DurationField
-    """Interval between the starts of consecutive occurrences."""
-    redraw: bool = False
-    """Whether to select new random targets for each occurrence."""
+    every: DurationField | None = None
+    """Interval between the starts of consecutive occurrences. A step with ``when`` or ``where`` may omit it:
+    each occurrence is then due at the end of the previous one.
+    """
+    redraw: bool | None = None
+    """Whether to select new random targets for each occurrence. By default, only ``where`` is evaluated
+    again; ``false`` keeps the first targets. In ``but``, the step's own name means its previous targets.
+    """
 
 
 class StepFields(Values):
@@ -260,9 +268,9 @@ class StepFields(Values):
     at: StartField | None = None
     """Start time (see ``moment``). With ``when``, the time at which waiting begins."""
     when: ThatField | None = None
-    """Condition that triggers the step. Requires ``within``."""
+    """Condition that triggers the step, and each of its occurrences. Requires ``within``."""
     within: DurationField | None = None
-    """Maximum time to wait for ``when``."""
+    """Maximum time to wait for ``when``, or for a node that matches ``where`` (by default 10 s)."""
     after_recovery: bool = False
     """Whether the step also waits until all steps above it have ended and the ``after: faults`` expectations
     have held. If one of them misses its deadline, the run ends and is judged without the remaining steps.
@@ -300,6 +308,12 @@ class Step(StepFields):
     fault: Fault
     named: bool = True
     line: int = 0
+
+    @property
+    def reselects(self) -> bool:
+        """Whether each occurrence of a repeated step selects its own targets."""
+        redraw = self.repeat is not None and self.repeat.redraw
+        return self.fault.timed or (bool(self.fault.aims()) if redraw is None else redraw)
 
     @property
     def follows_recovery(self) -> bool:

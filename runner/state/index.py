@@ -83,6 +83,7 @@ class JournalIndex(Timeline):
         evidence.TrafficEvent | evidence.DnsDroppedEvent | evidence.PostponedEvent | evidence.RejectedEvent
     ] = field(default_factory=list)
     """The evidence that faults ran at their planned times and touched the nodes."""
+    aims: list[evidence.AimEvent] = field(default_factory=list, kw_only=True)
     resets: list[evidence.ResetEvent | evidence.ResetCheckEvent] = field(default_factory=list)
     """The agents' connection resets, and the checks for surviving connections."""
     replies: dict[str, Replies] = field(default_factory=dict)

@@ -97,11 +97,11 @@ def _late_injections(
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
         allowed_delay_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
-        if (delay_s := _applied_at(index, occurrence, interval) - interval.start) > allowed_delay_s:
+        if (delay_s := applied_at(index, occurrence, interval) - interval.start) > allowed_delay_s:
             yield f"it was applied {delay_s:.1f} s late", CHECK_LOAD
 
 
-def _applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> float:
+def applied_at(index: JournalIndex, occurrence: Occurrence, interval: Interval) -> float:
     """Return when an interval of a fault was actually applied; its planned start if that is unknown."""
     if occurrence.kind == "request" and occurrence.name in index.activities:
         # A request's record has the time at which it began.

@@ -15,7 +15,7 @@ from runner.evidence.findings.share import names
 from runner.records import verdict as records
 from runner.state.index import JournalIndex
 from runner.state.occurrences import Interval, Occurrence
-from runner.verification import unattributed
+from runner.verification import aim, unattributed
 from runner.verification.claim import claims, instantaneous_claims
 from runner.verification.disk_wipes import unverified_wipe, wipe_evidence
 from runner.verification.escapes import escape_evidence, escaped
@@ -167,6 +167,11 @@ def _prove(index: JournalIndex, occurrence: Occurrence) -> Proof:
         evidence = (*evidence, missing_evidence)
     if effective and (bypass := next(unattributed.missed_traffic(index, occurrence, intervals), "")):
         effective, reason, remedy = None, bypass, unattributed.REMEDY
+    if effective:
+        aims = tuple(aim.aim_evidence(index, occurrence))
+        evidence += aims
+        if miss := next((item for item in aims if not item.agrees), None):
+            effective, reason, remedy = None, miss.seen, aim.REMEDY
 
     # The heal is unverified if any node was lost, even one that is not a target.
     if healed and (lost := _lost_nodes(index, occurrence)):

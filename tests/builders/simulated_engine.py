@@ -82,6 +82,8 @@ class Hosts:
         """Nodes that do not respond."""
         self.late: frozenset[str] = frozenset()
         """Nodes whose response is outstanding."""
+        self.reports: Callable[[str], dict[str, Any]] = lambda node: {}
+        """Further fields of a node's response."""
         self.blind = False
         self.halts_at = float("inf")
         self.resumes_at = float("inf")
@@ -156,23 +158,33 @@ class Hosts:
         self.clock.at(self.clock.t + EVERY_S, self._sample)
         if self.blind:
             return
-        now, is_halted = self.clock.to_monotonic(self.clock.t), self.halts_at < self.clock.t < self.resumes_at
-        height = int(self.halts_at if is_halted else self.clock.t)
-        point = [height, f"block {height}"]
-        body = json.dumps(
-            {"height": height, "head": point, "finalized": point, "recent": [point], "clock": now}
-        )
+        now = self.clock.to_monotonic(self.clock.t)
         answers = {n: "refused" if n in self.silent else True for n in self.names if n not in self.late}
         self.emit(
             "sample",
             answers=answers,
-            bodies={n: body for n in self.names if n not in self.silent | self.late},
+            bodies={n: self._body(n) for n in self.names if n not in self.silent | self.late},
             stamps=dict.fromkeys(self.names, now),
             sockets={"edges": [[a, b, 1, 1] for a in self.names for b in self.names if a < b]},
             reach=self.state.get("cuts") or {"blocks": [list(self.names)], "cut": []},
             swept=now,
             processes=dict.fromkeys(self.names, "running") if first else {},
         )
+
+    def _body(self, node: str) -> str:
+        now, is_halted = self.clock.to_monotonic(self.clock.t), self.halts_at < self.clock.t < self.resumes_at
+        height = int(self.halts_at if is_halted else self.clock.t)
+        point = [height, f"block {height}"]
+        chain = {"height": height, "head": point, "finalized": point, "recent": [point], "clock": now}
+        return json.dumps(chain | self.reports(node))
+
+    def _fetch(self, gets: Sequence[Mapping[str, Any]], **_: Any) -> Mapping[str, Any]:
+        now = self.clock.to_monotonic(self.clock.t)
+        return {
+            one["key"]: {"status": 200, "body": self._body(one["node"]), "at": now}
+            for one in gets
+            if one.get("key") in set(self.names) - self.silent - self.late
+        }
 
     def _members(self, nodes: Sequence[str]) -> Mapping[str, Any]:
         return {n: [{"pid": 100 + self.names.index(n)}] for n in nodes}

@@ -55,7 +55,9 @@ def _duration_s(step: Step, units: Mapping[str, float]) -> float:
     """Estimate a step's duration, including its repeats and a gradual heal."""
     duration_s = step.lasting.seconds(units) if isinstance(step.lasting, Duration) else 0.0
     if step.repeat is not None:
-        duration_s += (step.repeat.times - 1) * step.repeat.every.seconds(units)
+        duration_s += (step.repeat.times - 1) * (
+            step.repeat.every.seconds(units) if step.repeat.every else duration_s
+        )
     return duration_s + (step.heal.over.seconds(units) if step.heal is not None else 0.0)
 
 

@@ -282,6 +282,10 @@ class Observation:
         entries = self._requests()
         return [(query, entries.get(query.key)) for query in self._queries[node] if not query.on_demand]
 
+    def preview(self, node: str, responses: Mapping[str, Any], link: Fleet) -> dict[str, Any]:
+        """Return the facts that a node would have after these responses, in the form of a sample."""
+        return self._sampler.records[node].preview(responses, link.wall)
+
     def credential_problem(self, query: queries.NodeQuery) -> str:
         """Return why a query is sent without its credentials, or an empty string."""
         return self._credential_errors.get(query.key, "")
@@ -305,7 +309,7 @@ class Observation:
         changes: dict[str, dict[str, Any]] = {}
         for key, ticket in event["tickets"].items():
             query = self._query_by_key[key]
-            facts = self._sampler.records[query.node].preview(event, driver.link.wall)
+            facts = self.preview(query.node, event, driver.link)
             changes[key] = {"ticket": ticket}
             if entry := self._parameterized_entries.get(key):
                 self._sent_fact_fields[key] = fact_parameters.bind(entry, facts)

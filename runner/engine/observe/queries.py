@@ -6,7 +6,7 @@ Credentials come from ``credentials``, and the heights of block queries from ``h
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import takewhile
 from pathlib import Path
@@ -231,13 +231,19 @@ def _height_fact(spec: Observe, observer: Observer) -> tuple[str | None, bool]:
 def sources_of(query: NodeQuery, queries: Sequence[NodeQuery]) -> list[str]:
     """Return the keys of the node's earlier queries that provide a query's parameters, even indirectly."""
     needed = {*query.parameters, "height"} if query.reads_tip else set(query.parameters)
-    declared = {fact for other in queries for fact in other.observer.facts}
-    for derived in (other.spec.facts for other in reversed(queries) if other.spec.is_derived):
+    providers = providers_of(needed, queries)
+    earlier = takewhile(lambda other: other is not query, queries)
+    return [other.key for other in earlier if other.is_polled and other in providers]
+
+
+def providers_of(facts: Iterable[str], queries: Sequence[NodeQuery]) -> list[NodeQuery]:
+    """Return a node's queries that provide the current values of some facts, even indirectly."""
+    needed = set(facts)
+    declared = {fact for query in queries for fact in query.observer.facts}
+    for derived in (query.spec.facts for query in reversed(queries) if query.spec.is_derived):
         needed.update(*[inputs_of(derived[name], declared) for name in needed if name in derived])
     return [
-        other.key
-        for other in takewhile(lambda other: other is not query, queries)
-        if other.is_polled and not other.is_by_height and needed.intersection(other.observer.facts)
+        query for query in queries if not query.is_by_height and needed.intersection(query.observer.facts)
     ]
 
 

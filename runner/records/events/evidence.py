@@ -179,6 +179,21 @@ class PostponedEvent(Stamped):
     protocol_time: bool
 
 
+class AimEvent(Stamped):
+    """``nodes`` were selected by ``where``. A second event adds the result of the polls after the strike."""
+
+    event: NotRequired[Literal["aim"]]
+    trial: str
+    where: str
+    nodes: Sequence[str]
+    confirmed: float
+    """When a poll last showed no change."""
+    is_rechecked: bool
+    """Whether a poll after the strike is owed."""
+    changed: NotRequired[Sequence[str]]
+    """The targets that the next poll found not to match, or the nodes that had begun to."""
+
+
 class ResetEvent(FromHost):
     """An agent reset connections."""
 

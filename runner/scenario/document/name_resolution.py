@@ -232,7 +232,9 @@ def _check_step_target(selector: str, mention: Mention, names: Names, context: C
     name, *suffixes = selector.split(".")
     parsed = names.steps[name]
     # ``mention.step`` is the index of the step that contains the selector, or -1 outside the timeline.
-    if parsed.index == mention.step and mention.step >= 0:
+    is_repeated = parsed.step is None or parsed.step.repeat is not None
+    means_known_targets = "until" in mention.loc or (is_repeated and "but" in mention.loc and not suffixes)
+    if parsed.index == mention.step and mention.step >= 0 and not means_known_targets:
         context.report.add(mention.loc, f"step '{name}' cannot refer to itself in its targets")
         return
     if suffixes and suffixes[0].isdigit():

@@ -16,7 +16,7 @@ from runner.scenario.document.parse_context import Context, collect
 from runner.scenario.document.pydantic_errors import keys_of, validate_model
 from runner.scenario.document.synonyms import synonym_among
 from runner.scenario.document.verbatim_scalars import restore_source_text
-from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
+from runner.scenario.model import INVALID_CONDITION, MAX_REPEATS, Repeat, Step, StepFields, That
 from runner.scenario.problems import Loc, UnknownName, available, misspelt
 from runner.scenario.timeline.request_steps import read_request
 
@@ -84,12 +84,49 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
     context.step = -1  # no current step
     if fault is None:
         return parsed
+    if "when" not in raw and not fault.aims():
+        _check_without_waits(fields, loc, context)
     step_fields = {**dict(fields), "name": name, "kind": kind, "fault": fault}
+    step_fields |= _cycles_as_occurrences(fields, loc, context)
     if fields.at is None and fields.when is None:
         step_fields |= {"after_recovery": True} if index else {"at": FIRST_STEP_AT, "after_recovery": False}
     # Both parts are already validated, so build the step without validating them again.
     step = Step.model_construct(**step_fields, named=fields.name is not None, line=line)
     return ParsedStep(index, loc, name, kind, raw, step, parsed.momentary)
+
+
+def _check_without_waits(fields: StepFields, loc: Loc, context: Context) -> None:
+    """Report the fields that need a ``when`` or a ``where``, in a step that has neither."""
+    if fields.within is not None:
+        text = "'within' is the timeout for 'when' or 'where': add one of them, or remove 'within'"
+        context.report.add((*loc, "within"), text, key=True)
+    if fields.repeat is not None and fields.repeat.every is None:
+        text = (
+            "'repeat' needs 'every', the interval between occurrences, unless the step has 'when' or 'where'"
+        )
+        context.report.add((*loc, "repeat"), text)
+
+
+def _cycles_as_occurrences(fields: StepFields, loc: Loc, context: Context) -> dict[str, Any]:
+    """Return the fields that turn a ``flap`` with ``redraw`` into a ``repeat``; none for other steps."""
+    flap = fields.flap
+    if flap is None or not flap.redraw or not isinstance(fields.lasting, Duration):
+        return {}
+    durations = fields.lasting, flap.every, flap.lasting
+    units = {one.unit.removesuffix("s") if one.is_protocol else "" for one in durations}
+    total, period, active = (one.seconds(dict.fromkeys(units, 1.0)) for one in durations)
+    if not 0 < active < period <= total:
+        return {}  # ``timing_checks`` reports that
+    times = int((total - active) / period + 1e-9) + 1
+    if fields.repeat or fields.until or len(units) > 1 or times > MAX_REPEATS:
+        text = (
+            f"'redraw' in 'flap' needs a step without 'repeat' and 'until', one kind of time unit, and at "
+            f"most {MAX_REPEATS} cycles: use 'repeat' instead of 'flap'"
+        )
+        context.report.add((*loc, "flap", "redraw"), text, key=True)
+        return {}
+    repeat = Repeat(times=times, every=flap.every, redraw=True)
+    return {"lasting": flap.lasting, "flap": None, "repeat": repeat}
 
 
 def _read_fault(
@@ -243,8 +280,6 @@ def _check_step(
 
     if "when" in raw and not is_set("within"):
         report_key("when", "'when' needs 'within': the maximum time to wait for the condition")
-    if "within" in raw and "when" not in raw:
-        report_key("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
     if fault_class is not None:
         _check_keys_for_fault(raw, kind, fault_class, is_set, report_key)
     _check_modifiers(fields, raw, report_key)

@@ -109,6 +109,10 @@ class _TimeResolver:
         end = None if length is None else start + length
         return Times(start, end, exact_start=exact, exact_end=exact and exact_length)
 
+    def interval_s(self, step: Step) -> float | None:
+        """Return the interval between a step's occurrences, if it has one that is known."""
+        return self.seconds(step.repeat.every) if step.repeat and step.repeat.every else None
+
     def length(self, step: Step) -> tuple[float | None, bool]:
         """Return the shortest time that a step can take, including its repeats, and whether that is exact.
 
@@ -126,7 +130,8 @@ class _TimeResolver:
         heal_s = (self.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
         length = min_active_s + heal_s
         if step.repeat is not None:
-            length += (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
+            length += (step.repeat.times - 1) * (self.interval_s(step) or length)
+            exact = exact and step.when is None and step.repeat.every is not None
         return length, exact and duration_s is not None
 
     def moment(self, moment: Moment, parsed: ParsedStep) -> tuple[float, bool] | None:
@@ -175,7 +180,7 @@ class _TimeResolver:
         occurrence_offset_s = last_offset_s = 0.0
         step = other.step
         if occurrence is not None and step is not None and step.repeat is not None:
-            every_s = self.seconds(step.repeat.every) or 0.0
+            every_s = self.interval_s(step) or 0.0
             occurrence_offset_s = (occurrence - 1) * every_s
             last_offset_s = (step.repeat.times - 1) * every_s
         if time_spec.anchor == "start":
@@ -305,7 +310,7 @@ def _repeat_problem(step: Step, duration_s: float | None, resolver: _TimeResolve
     if step.repeat is None or duration_s is None:
         return None
     heal_s = (resolver.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
-    every_s = resolver.seconds(step.repeat.every)
+    every_s = resolver.interval_s(step)
     may_overlap = every_s is not None and 0 < every_s <= duration_s + heal_s
     # With ``until``, the occurrence may end in time.
     if may_overlap and step.repeat.times > 1 and step.until is None:

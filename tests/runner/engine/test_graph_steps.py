@@ -33,7 +33,7 @@ def test_repeated_step_reselects_targets_from_the_live_graph_and_a_replay_reuses
         observe_star(run, lambda t: "n2" if t < 5 else "n4")
         run.end()
     plan = run.live.scheduler.plan
-    replay = make(plan.scenario, plan.nodes, 99, recorded_choices(run.written))
+    replay = make(plan.scenario, plan.nodes, 99, recorded_choices(run.written, plan.scenario))
     assert [t.chosen.targets for t in replay.occurrences] == [("n2",), ("n4",)]
     assert not replay.open_steps
 

@@ -233,8 +233,8 @@ def test_repeated_step_with_target_reselection_evaluates_its_filter_before_each_
     ]
 
 
-def test_a_late_occurrence_delays_the_next_instead_of_overlapping_it():
-    assert opens_at(activate(redrawn(), "frozen", 12, facts={"n2": {"leader": True}}), "frozen") == 16
+def test_a_late_occurrence_delays_the_next_by_as_much():
+    assert opens_at(activate(redrawn(), "frozen", 12, facts={"n2": {"leader": True}}), "frozen") == 19
 
 
 def test_cancelled_repeating_step_selects_no_further_targets():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from runner.engine.scheduler import INTERACTIVE_LEAD_S, SINGLE_HOST_LEAD_S
+from runner.engine.scheduler import SINGLE_HOST_LEAD_S
 from tests.builders.simulated_engine import simulated_run
 
 SPLIT = {"name": "split", "at": "30s", "for": "5s", "partition": "halves"}
@@ -35,7 +35,7 @@ def test_injected_step_does_not_start_before_a_scheduled_change_that_is_about_to
     run.ask(30.04, "inject", step=CUT)
     run.end()
     assert run.when("steady") == [0.1]
-    assert run.when("model")[:2] == [30.1, pytest.approx(30.04 + INTERACTIVE_LEAD_S)]
+    assert run.when("model")[:2] == [30.1, pytest.approx(30.1 + SINGLE_HOST_LEAD_S, abs=0.002)]
 
 
 def test_injected_step_can_be_given_as_yaml_text(run):
