@@ -253,6 +253,13 @@ class Triggers:
         snapshot = self._watch.history.snapshot
         return snapshot is not None and self._clock.timeline(snapshot.t) >= at_s
 
+    def _is_sampled_under(self, occurrence: PlannedOccurrence) -> bool:
+        """Return whether the latest sample shows a fault, which may have been applied later than planned."""
+        change = self._watch.history.model_timeline.near((self._clock.zero or 0.0) + occurrence.start_s)
+        return self._is_sampled_since(
+            self._clock.timeline(change.done) if change else occurrence.start_s + SETTLE_S
+        )
+
     def _lead_s(self, step: Step) -> float:
         """Return the lead time of a step's fault: the shortest one if it reacts to a fact."""
         reacts = step.when is not None or bool(step.fault.aims())
@@ -429,7 +436,7 @@ class Triggers:
     def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:
         """Return the plan with the step's active occurrences ended if its ``until`` condition holds."""
         for occurrence in plan.occurrences:
-            if occurrence.step != step.name or not self._is_sampled_since(occurrence.start_s):
+            if occurrence.step != step.name or not self._is_sampled_under(occurrence):
                 continue
             if occurrence.end_s and occurrence.end_s <= now + LEAD_S:  # it is about to end anyway
                 continue
