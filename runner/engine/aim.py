@@ -92,14 +92,16 @@ class Aim:
         return all(_matching(one.where, facts, plan) for one in step.fault.aims() if one.where)
 
     def sight(self, step: Step) -> Sighting:
-        """Poll the running nodes for the facts in a step's ``where``. Raises LinkError."""
+        """Poll the honest running nodes for the facts in a step's ``where``. Raises LinkError."""
         latest, running = self._live.watch.facts(), self._live.scheduler.model.running()
         facts = {node: latest[node] for node in running if node in latest}
         names = {selector.where.fact for selector in step.fault.aims() if selector.where}
-        poll = poll_facts(self._live, names, facts)
+        snapshot = self._live.watch.history.snapshot
+        honest = facts.keys() - (snapshot.byzantine if snapshot else ())
+        poll = poll_facts(self._live, names, honest)
         if poll.timed_out:  # the other responses have aged meanwhile
             facts = {node: own for node, own in facts.items() if node not in poll.timed_out}
-            poll = poll_facts(self._live, names, facts)
+            poll = poll_facts(self._live, names, honest - poll.timed_out)
         return Sighting(_refreshed(facts, poll), poll)
 
     def follow(self, occurrence: PlannedOccurrence, sighting: Sighting, plan: Plan) -> None:

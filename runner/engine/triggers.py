@@ -436,9 +436,10 @@ class Triggers:
     def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:
         """Return the plan with the step's active occurrences ended if its ``until`` condition holds."""
         for occurrence in plan.occurrences:
-            if occurrence.step != step.name or not self._is_sampled_under(occurrence):
+            if occurrence.step != step.name:
                 continue
-            if occurrence.end_s and occurrence.end_s <= now + LEAD_S:  # it is about to end anyway
+            is_ending = occurrence.end_s and occurrence.end_s <= now + LEAD_S
+            if is_ending or not self._is_sampled_under(occurrence):
                 continue
             assert step.until is not None
             finding = self._watch.evaluate(step.until, since=occurrence.start_s)

@@ -66,6 +66,11 @@ def test_a_nested_selector_is_aimed_too(led_by):
     assert aims(run) == [None, None]
 
 
+def test_a_byzantine_node_cannot_attract_a_fault(led_by):
+    run = led_by(lambda t: "n4" if t < 5.9 else "n1", {"at": "1s", "byzantine": "n4"}, LEADER)
+    assert strikes(run)[-1] == (6, "n1")
+
+
 def test_a_failover_before_the_next_sample_is_no_miss(led_by):
     run = led_by(
         lambda t: "n1" if t < DUE + 0.05 else "n2", {"at": "3.2s", "for": "1s", "kill": {"where": "leader"}}
