@@ -235,10 +235,7 @@ def again(
     problems += errors.plan_errors(solved)
     if problems:
         raise PlanError(problems)
-    new_warnings = tuple(
-        warning for warning in warnings.plan_warnings(solved) if warning not in plan.warnings
-    )
-    return replace(solved, warnings=plan.warnings + new_warnings)
+    return solved
 
 
 def _solve(

@@ -8,6 +8,7 @@ from faults.model import NetworkModel
 from runner.plan.changes import holds_quorum, phases
 from runner.plan.model import PlanError
 from runner.plan.planner import activate, make
+from runner.plan.validate.warnings import plan_warnings
 from runner.plan.windows import occurrence_windows
 from runner.scenario.model import All, Is, Limits, Not
 from tests.builders.plans import CONNECTED, FREE, components, duration, expect, plan, progress, step
@@ -90,7 +91,7 @@ def test_validation_warns_if_a_fault_is_triggered_inside_a_recovery_window():
         step("x", "kill", "n1", None, "5s", when=All(())),
         expectations=[expect("after", "split", CONNECTED, "15s")],
     )
-    assert "'x' starts inside it, at 40s" in activate(one, "x", 40).warnings[-1]
+    assert "'x' starts inside it, at 40s" in plan_warnings(activate(one, "x", 40))[-1]
 
 
 def test_step_after_the_run_time_limit_is_rejected():
