@@ -14,6 +14,7 @@ FEATURE_MODULES = {
     "runner/judge/blind_spots/periods.py": {"Progress"},
     "runner/judge/standard/derivation.py": {"IntervalPredicate"},
     "runner/judge/figures/propagation.py": {"Propagates"},
+    "runner/scenario/timeline/controls.py": {"LinkSetFault"},
     "runner/scenario/timeline/twin_steps.py": {"Twins"},
     "runner/scenario/timeline/rollbacks.py": {"Upgrade"},
     "runner/scenario/networks/versions.py": {"Upgrade"},

@@ -27,7 +27,6 @@ from runner.predicates.connections.reported import graph_needs
 from runner.predicates.facts.bounds import examine_bound, needs_of
 from runner.predicates.facts.node_bounds import DEPTHS, examine_fact, examine_value, varies
 from runner.predicates.facts.where import over_selections
-from runner.predicates.logs.log import Log
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Predicate
 from runner.records.cause import BOUND, Cause
@@ -589,7 +588,7 @@ def reads_logs(scenario: Scenario, that: That) -> bool:
     network = scenario.network
     query_lists = (network.observe, *(group.observe for group in network.groups))
     logged = {fact for queries in query_lists for query in queries or () if query.log for fact in query.facts}
-    awaits_line = awaits_witness(that) and any(isinstance(check, Log) for check in predicates(that))
+    awaits_line = awaits_witness(that) and any(check.watched_patterns() for check in predicates(that))
     return awaits_line or not logged.isdisjoint(facts_in(that))
 
 

@@ -8,7 +8,7 @@ from runner.scenario import load
 from runner.verification.aim import aim_evidence
 from runner.verification.fault_verification import prove
 from tests.builders.formats import OWN_CHECKS
-from tests.builders.simulated_engine import simulated_run
+from tests.builders.simulated_engine import EVERY_S, simulated_run
 
 NETWORK = {
     "driver": "local",
@@ -35,6 +35,10 @@ def led_by(monkeypatch, tmp_path):
 def strikes(run):
     steps = {one["trial"]: one for one in run.events("step")}
     return [(round(run.clock.timeline(one["start"]), 1), *one["targets"]) for one in steps.values()]
+
+
+def at_next_sample(t):
+    return pytest.approx(t + EVERY_S / 2, abs=EVERY_S / 2 + 0.06)
 
 
 def aims(run):
@@ -68,7 +72,7 @@ def test_a_nested_selector_is_aimed_too(led_by):
 
 def test_a_byzantine_node_cannot_attract_a_fault(led_by):
     run = led_by(lambda t: "n4" if t < 5.9 else "n1", {"at": "1s", "byzantine": "n4"}, LEADER)
-    assert strikes(run)[-1] == (6, "n1")
+    assert strikes(run)[-1] == (at_next_sample(5.9), "n1")
 
 
 def test_a_failover_before_the_next_sample_is_no_miss(led_by):
@@ -91,11 +95,11 @@ def test_an_aim_without_its_poll_after_the_strike_is_unverified(led_by):
 
 @pytest.mark.parametrize(
     ("within", "elected_at", "hits"),
-    [({}, 8.9, [(9, "n3")]), ({}, 20, []), ({"within": "30s"}, 19.9, [(20, "n3")])],
+    [({}, 8.9, ["n3"]), ({}, 20, []), ({"within": "30s"}, 19.9, ["n3"])],
 )
 def test_a_step_waits_for_a_match_for_a_bounded_time(led_by, within, elected_at, hits):
     run = led_by(lambda t: "n3" if t > elected_at else None, LEADER | within)
-    assert strikes(run) == hits
+    assert strikes(run) == [(at_next_sample(elected_at), node) for node in hits]
     assert [one["met"] for one in run.events("trigger")] == ([] if hits else [False])
     assert not (within and run.events("postponed"))
 
@@ -118,7 +122,11 @@ def test_when_guards_every_occurrence(led_by):
     run = led_by(
         lambda t: None if 7 < t < 11.9 else "n1", LEADER | guard | {"repeat": {"times": 3, "every": "4s"}}
     )
-    assert [t for t, _ in strikes(run)] == pytest.approx([3.5, 12, 16.25], abs=0.3)
+    assert [t for t, _ in strikes(run)] == [
+        at_next_sample(DUE),
+        at_next_sample(11.9),
+        pytest.approx(16.4, abs=0.6),
+    ]
 
 
 def test_an_adversary_moves_to_each_new_leader_at_the_sample_that_shows_it(led_by):
@@ -129,7 +137,7 @@ def test_an_adversary_moves_to_each_new_leader_at_the_sample_that_shows_it(led_b
         "repeat": {"times": 3},
     }
     run = led_by(lambda t: f"n{1 + int(max(0, t + 0.1) // 5) % 4}", step)
-    assert strikes(run) == [(DUE, "n1"), (5, "n2"), (10, "n3")]
+    assert strikes(run) == [(DUE, "n1"), (at_next_sample(4.9), "n2"), (at_next_sample(9.9), "n3")]
 
 
 def test_an_aimed_step_follows_a_change_that_is_due_at_the_same_time(led_by):

@@ -15,7 +15,9 @@ def missing(journal, *, records_effects=True):
     verdict = judge(scenario(), [{**header, "records_effects": records_effects}, *events])
     (fault,) = verdict.faults
     lacking = [e.what for e in fault.evidence if e.agrees is None]
-    assert (verdict.verdict, fault.effective) == (("inconclusive", None) if lacking else ("held", True))
+    has_honest_nodes = len(verdict.byzantine) < verdict.node_count
+    assert fault.effective == (None if lacking else True)
+    assert verdict.verdict == ("held" if has_honest_nodes and not lacking else "inconclusive")
     return lacking
 
 

@@ -39,7 +39,10 @@ def test_it_is_still_a_gap_if_requested_left_armed_or_alone(change):
 def test_evidence_of_a_miss_leaves_a_fault_optional(kind, is_required):
     proofs = {
         name: SimpleNamespace(
-            occurrence=SimpleNamespace(kind=name, step=name), effective=None, healed=True, evidence=[1]
+            occurrence=SimpleNamespace(kind=name, step=name, is_control=False),
+            effective=None,
+            healed=True,
+            evidence=[1],
         )
         for name in ("kill", kind)
     }

@@ -62,7 +62,7 @@ def test_round_journals_one_event_for_each_call(request_of_monitor, monkeypatch)
     rounds = CallRounds(
         SimpleNamespace(
             watch=SimpleNamespace(
-                scenario=scenario, history=SimpleNamespace(index=index), facts=lambda: facts
+                scenario=scenario, history=SimpleNamespace(index=index), honest_facts=lambda: facts
             ),
             clock=SimpleNamespace(now=lambda: 4.0),
             driver=driver_of(scenario, request_of_monitor),
