@@ -5,5 +5,5 @@ timeline:
   - name: hunt
     isolate: {where: leader, but: hunt}
     for: 15s
-    until: {is: leader, but: hunt, share: any}
+    until: [{is: leader, but: hunt, share: any}, {agree: {fact: leader_id, but: hunt}}]
     repeat: {times: 15}

@@ -312,7 +312,7 @@ def traffic_across(
         if event.get("trial") != occurrence.name or since < start or until > end + TOLERANCE_S:
             continue
         # ``moved`` lists the node pairs that transferred data, and ``idle`` counts the silent connections.
-        leaking = [f"{a}–{b}" for a, b in event.get("moved", ())]
+        leaking = [f"{a}–{b}" for a, b in event.get("moved", ()) if not _owes_acks(index, a, b, since)]
         saw_connections = saw_connections or bool(leaking or event.get("idle"))
         if leaking:
             text = f"data was transferred on {names(leaking, 5)} {format_span(since, until, index.start)}"
@@ -326,6 +326,17 @@ def traffic_across(
                 )
             )
     return counterexamples, saw_connections
+
+
+def _owes_acks(index: JournalIndex, a: str, b: str, t: float) -> bool:
+    """Return whether the open direction of a one-way cut was cut earlier, and may acknowledge old data."""
+    model = index.model_timeline
+    return any(
+        model.is_cut(t, receiver, sender)
+        and not model.is_cut(t, sender, receiver)
+        and any(model.is_cut(one.done, sender, receiver) for one in model.changes if one.done < t)
+        for sender, receiver in ((a, b), (b, a))
+    )
 
 
 CLAIMS = (Claim("cut", cut_claim, of=LinkCut.key, lapses=("cuts", "cut")),)

@@ -217,6 +217,17 @@ def test_data_transfer_across_a_partition_disproves_it():
     assert "data was transferred on n2–n4 from 6.00 s to 14.80 s" in found.reason
 
 
+@pytest.mark.parametrize(("earlier_cut", "effective"), [([1, 0], True), ([0, 1], False)])
+def test_the_open_direction_of_a_cut_may_acknowledge_what_an_earlier_cut_held_up(earlier_cut, effective):
+    blocks = CUT["cuts"]["blocks"]
+    journal = healthy_journal().step("split", "cut", 10.0, 20.0, sides={"from": blocks[0], "to": blocks[1]})
+    for t, cut in ((7.0, earlier_cut), (10.0, [0, 1])):
+        journal.model(t, {"cuts": {"blocks": blocks, "cut": [cut]}})
+    journal.model(20.0, {}).beats([(blocks[0][0], blocks[1][0])], (10.04, False), (20.06, True))
+    journal.add("streams", 19.9, trial="split", moved=[["n2", "n4"]], idle=3, **{"from": 11.0, "to": 19.8})
+    assert fault(journal)[0].effective is effective
+
+
 def test_outdated_reachability_from_heartbeats_does_not_disprove_a_partition_in_a_large_network():
     """Its timestamp is tenths of a second old, which must not count as traffic before the heal."""
     more = [f"n{i}" for i in range(1, 21)]
