@@ -155,7 +155,9 @@ def _shows_until(event: SampleEvent) -> float:
     """Return the latest time at which a command can have had an effect that the sample shows."""
     if "took_s" in event:
         return event["t"] + event["took_s"] + CLOCK_SLACK_S
-    return inf if any(map(event.get, ("nodes", "graph", "processes", "reach"))) else event["t"]
+    # The age of a value that has not changed is no effect.
+    has_changes = any(entry.keys() - {"observed"} for entry in (event.get("nodes") or {}).values())
+    return inf if has_changes or any(map(event.get, ("graph", "processes", "reach"))) else event["t"]
 
 
 class NodeTracker:

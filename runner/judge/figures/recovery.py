@@ -163,7 +163,7 @@ def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
         recovery, start = evaluation.recovery, evaluation.recovery.start or inf
         has_stayed = recovery.last_met - start >= STAYS_S - window.frame.sample_s / 4
         is_reached = recovery.has_lasted or (has_stayed and evaluation.signal.proofs.overlapping(start))
-        stages[stage] = start - window.frame.opens if is_reached else None
+        stages[stage] = (recovery.date or inf) - window.frame.opens if is_reached else None
     return stages
 
 
@@ -237,8 +237,8 @@ def _recovery_verdict(
         return NodeVerdict(
             "violated", deciding or results.last.get(Answer.VIOLATED) or results.last[Answer.UNKNOWN]
         )
-    if recovery.start is not None and (recovery.has_lasted or result.start is not None) and not is_refuted:
-        return NodeVerdict("held", results.last[Answer.HELD], recovery_s=recovery.start - window.frame.opens)
+    if recovery.date is not None and (recovery.has_lasted or result.start is not None) and not is_refuted:
+        return NodeVerdict("held", results.last[Answer.HELD], recovery_s=recovery.date - window.frame.opens)
     has_failed = is_refuted or (recovery.start is None and Answer.VIOLATED in results.last)
     if has_failed and result.answer is not Answer.UNKNOWN:
         is_event = _had_forbidden_event(window, node)  # which may have followed that sample

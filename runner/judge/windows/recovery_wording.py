@@ -30,7 +30,7 @@ def refuted(window: Window, failure: SampleResult) -> Wording:
 def held(window: Window, track: Track, evaluation: Evaluation) -> Wording:
     """Describe a recovery, and date it."""
     last_pass = next(sample.finding for sample in reversed(track.all_results) if sample.answer is Answer.HELD)
-    start = evaluation.recovery.start or 0.0
+    start = evaluation.recovery.date or 0.0
     timing = _timing_caveats(window, evaluation, start) if track is window.joint_track else []
     # The first sample may still leave out the fault's targets.
     first_checks = {results.periods()[0][0] for results in window.nodes.values()}
@@ -49,6 +49,8 @@ def _timing_caveats(window: Window, evaluation: Evaluation, start: float) -> lis
     frame, caveats = window.frame, []
     if relapse := evaluation.recovery.relapse:
         caveats.append(f"the condition was first met {when(frame, relapse.met_at)}, but did not last")
+    if start < (evaluation.recovery.start or start):
+        caveats.append("a later fault interrupted the hold, which was complete only after that fault")
     samples = window.joint_track.sample_results
     failures = [sample.t for sample in samples if sample.answer is Answer.VIOLATED and sample.t > start]
     if brief := [t for t in failures if t < frame.excused_from]:

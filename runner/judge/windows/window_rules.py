@@ -11,6 +11,7 @@ the limit. A failure in progress at the end of ``always`` is unknown.
 
 - Any failure or long gap restarts an unfinished hold. A gap that outlasts the deadline gives unknown, unless
   the remaining observations prove a violation.
+- If it is a later fault that restarts the hold, the recovery is still dated before that fault.
 - A failure in progress when the window closes is followed until it ends or is a relapse, and an overdue block
   is awaited. If the run is cut short first, the result is unknown.
 - The result is also unknown if the deadline falls between the last failing poll and the first passing one.
@@ -36,6 +37,7 @@ from typing import NamedTuple
 
 from runner.evidence.findings.spans import NEVER, Span, Spans
 from runner.evidence.observed.visibility import exceeds_resolution, resolution_s
+from runner.judge.excuses.other_faults import EDGE_S
 from runner.judge.signals.sample_results import EPSILON
 
 
@@ -106,6 +108,13 @@ class Recovery:
     """The brief failures since ``start`` that nothing excuses."""
     outlasts_excuse: bool = False
     """Whether a failure that another fault excused is still in progress, well after that excuse ended."""
+    interrupted: float | None = None
+    """The start of an earlier such period, which a later fault ended before its hold was complete."""
+
+    @property
+    def date(self) -> float | None:
+        """The time to report. It leaves out the recovery from a later fault, which ``start`` includes."""
+        return self.start if self.interrupted is None or self.start is None else self.interrupted
 
 
 @dataclass(frozen=True)
@@ -138,7 +147,7 @@ class Recovers:
                     state.start = start
                     state.has_lasted = is_long and bool(reading.proofs.overlapping(start, end))
             elif not state.has_lasted or state.start is None:
-                state.start = None
+                state.interrupted, state.start = self._interrupted(state, start, reading), None
             elif is_excused or self._is_exempt(start, reading):
                 is_excused, inside = True, min(end, max(self.closes, self.followed_until))
                 excuse_end = max((until for _, until in self.exempt.overlapping(-inf, inside)), default=inf)
@@ -156,6 +165,16 @@ class Recovers:
             silences = reading.silences.clip(state.start) - self.exempt - self.doubted
             state.lapses = sorted([*state.lapses, *silences])
         return state
+
+    def _interrupted(self, state: Recovery, failed_at: float, reading: Reading) -> float | None:
+        """Return since when the condition had been met, if it is a later fault that breaks the hold."""
+        exempt = self.exempt.overlapping(failed_at, failed_at)
+        if not exempt:
+            return None
+        if state.start is None or state.start >= exempt[0][0] + EDGE_S:  # when that fault began
+            return state.interrupted
+        was_shown = state.last_met > state.start and reading.proofs.overlapping(state.start, state.last_met)
+        return state.start if was_shown else None
 
     def _is_exempt(self, start: float, reading: Reading) -> bool:
         # A gap that is brief until another fault begins is excused by the resolution.

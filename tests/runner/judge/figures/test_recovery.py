@@ -60,6 +60,26 @@ def test_a_relapse_before_the_deadline_restarts_the_recovery_time():
     assert found.nodes["n1"].recovery_s == pytest.approx(0.5, abs=0.1)
 
 
+@pytest.mark.parametrize(
+    ("failures", "later_at", "seconds"),
+    [
+        ([(0, 1), (3, 5)], 23, 1),
+        ([(0, 1), (3, 4), (4.5, 5)], 23, 1),
+        ([(0, 1), (2, 5)], 23, 5),  # it failed again before that fault
+        ([(0, 2.5), (3, 5)], 23, 5),  # a single sample passed
+        ([(0, 1), (3, 5)], 30, 5),
+    ],
+)
+def test_a_recovery_time_leaves_out_a_fault_that_interrupts_its_hold(
+    monkeypatch, failures, later_at, seconds
+):
+    verified(monkeypatch)
+    found = after(background(journal(unsynced(*failures)), start=later_at, end=later_at + 1), "synced")
+    assert found.verdict == "held"
+    assert found.recovery_s == found.nodes["n2"].recovery_s == pytest.approx(seconds, abs=0.1)
+    assert found.recovery_range_s[0] <= found.recovery_s <= found.recovery_range_s[1] < seconds + 0.1
+
+
 def test_condition_that_fails_again_before_the_network_first_recovers_adds_no_caveat():
     def facts(t, node):
         return {**unsynced((2.5, 7))(t, node), "ready": t >= HEAL + 7}
