@@ -7,12 +7,10 @@ its change a lead time ahead, so that all hosts apply it together.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from math import inf
 
-from faults.fields import Duration
-from faults.node_pool import ChoiceError
-from runner.engine.aim import Aim, AimContext, Sighting
+from runner.engine.aim import Aim, AimContext
 from runner.engine.completed_starts import CompletedStarts
 from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.interim_read_back import preceded_steps
@@ -21,24 +19,17 @@ from runner.engine.planned_halts import HaltWait
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults, last_action_s, late_recovery
 from runner.engine.scheduler import LEAD_S
 from runner.engine.stop_wait import with_ended_stops
+from runner.engine.target_selection import AHEAD_S, TargetSelection, is_aimed, next_name
 from runner.engine.wait_notices import WaitNotices
 from runner.evidence.findings.finding import Answer, Finding
 from runner.judge.signals.expressions import restrict_to
-from runner.networks.agents.link import LinkError
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedOccurrence
-from runner.records.events.evidence import PostponedEvent
 from runner.records.events.run import ProgressEvent, TriggerEvent
 from runner.records.events.writing import emit
 from runner.scenario.checks.windows import wait_deadline
 from runner.scenario.model import Abort, Step, That
 
-AHEAD_S = 0.6
-"""A step that needs no facts is scheduled at the last sample before it is due, so that it starts on time."""
-SELECTION_WAIT_S = 10.0
-"""How long a step waits for a graph or, without ``within``, for a node that matches its ``where``."""
-_MEASURED_BEFORE = frozenset({"reset", "rejected", "starved"})
-"""The claims whose evidence needs a measurement between the selection of the targets and the fault."""
 SETTLE_S = 1.0
 """Minimum delay before a roll's next batch is decided, so that stale responses have expired."""
 
@@ -68,10 +59,9 @@ class Triggers:
         self._awaits_period = awaits_period
         self._live, self._clock, self._watch, self._write = live, live.clock, live.watch, live.write
         self.aim = Aim(live)
+        self._selection = TargetSelection(live, self.aim, self._announce)
         self.due_s = inf
         """The timeline time at which ``evaluate`` is due even without a new sample."""
-        self._unmatched: dict[str, str] = {}
-        """Step → why its targets could not be selected at the last attempt."""
         self._genesis = genesis
         self._genesis_unknown_at = 0.0
         """The latest timeline time at which a step found the genesis time unknown."""
@@ -81,8 +71,6 @@ class Triggers:
         """Step → the reason why it can never start."""
         self._recoveries: dict[str, RecoveryWait] = {}
         """Step → its wait for the network to recover from the earlier steps."""
-        self._selecting_since: dict[str, float] = {}
-        """Step → the time since which it has waited for the observations that select its targets."""
         self._recovered_at: dict[str, float] = {}
         """Step → the time at which its wait for recovery succeeded."""
         self._unrecovered: set[str] = set()
@@ -120,8 +108,7 @@ class Triggers:
         self._given_up = {name: reason for name, reason in self._given_up.items() if name not in steps}
         for step in steps:
             self._recoveries.pop(step, None)
-            self._selecting_since.pop(step, None)
-            self._unmatched.pop(step, None)
+            self._selection.forget(step)
             self._recovered_at.pop(step, None)
             self._unrecovered.discard(step)
             self._halt_waits.pop(step, None)
@@ -204,8 +191,8 @@ class Triggers:
         if opens_s is None:
             return plan, ""
         # Decide slightly before the step is due, so that the agents get it in time.
-        if _is_aimed(plan, step):
-            decides_s = opens_s - self._lead_s(step)
+        if is_aimed(plan, step):
+            decides_s = opens_s - self._selection.lead_s(step)
             self.due_s = min(self.due_s, decides_s if now < decides_s else inf)
         else:
             decides_s = opens_s - (AHEAD_S if is_repeat or _is_on_its_own(plan, step, opens_s) else LEAD_S)
@@ -217,13 +204,13 @@ class Triggers:
                 return plan, unmet
             opens_s = max(opens_s, self._recovered_at[step.name])
         if step.when is None:
-            return self._start(plan, step, opens_s, now)
+            return self._selection.start(plan, step, opens_s, now)
         if now < opens_s or (is_repeat and not self._is_sampled_since(opens_s)):
             return plan, ""
         if not step.fault.awaits_halts():
             return self._start_if_condition_met(plan, step, step.when, opens_s, now)
         if step.name not in self._halt_waits:
-            if self._awaits_graph(step, now):
+            if self._selection.awaits_graph(step, now):
                 return plan, ""
             self._halt_waits[step.name] = HaltWait(plan, step, opens_s, self._clock, self._watch, self._write)
         return self._upgrade_halted(plan, step, now)
@@ -260,45 +247,6 @@ class Triggers:
             self._clock.timeline(change.done) if change else occurrence.start_s + SETTLE_S
         )
 
-    def _lead_s(self, step: Step) -> float:
-        """Return the lead time of a step's fault: the shortest one if it reacts to a fact."""
-        reacts = step.when is not None or bool(step.fault.aims())
-        return (
-            self._live.scheduler.lead_s if reacts and not step.fault.claims() & _MEASURED_BEFORE else LEAD_S
-        )
-
-    def _start(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
-        """Schedule a step at ``due_s``, or as soon as its targets can be selected and the agents be told."""
-        if self._awaits_graph(step, now):
-            return plan, ""
-        if _is_aimed(plan, step):
-            return self._start_if_matched(plan, step, due_s, now)
-        try:
-            return self._activate(plan, step, due_s, None), ""
-        except PlanError as error:
-            return plan, f"a step could not be scheduled: {error}"
-
-    def _start_if_matched(self, plan: Plan, step: Step, due_s: float, now: float) -> tuple[Plan, str]:
-        """Select a step's targets by a fresh poll, and strike at once. Wait if no selection is possible."""
-        if self._live.scheduler.is_changing:  # the facts would age while the new change is held back
-            return plan, ""
-        if step.name not in self._unmatched or self.aim.has_matches(step):
-            try:
-                sighting = self.aim.sight(step)
-                if sighting.facts:
-                    return self._activate(plan, step, due_s, sighting), ""
-                self._unmatched[step.name] = "no node responds"
-            except (PlanError, LinkError) as error:
-                problems = error.problems if isinstance(error, PlanError) else ()
-                self._unmatched[step.name] = "; ".join(one.text for one in problems) or str(error)
-        since_s = due_s if step.when else self._selecting_since.setdefault(step.name, now)
-        within, reason = step.within or Duration(SELECTION_WAIT_S), self._unmatched[step.name]
-        if now <= wait_deadline(within, plan.scenario.network.units, since_s):
-            self._announce(f"start '{step.name}'", reason, now)
-            return plan, ""
-        emit(self._write, TriggerEvent, step=step.name, when=reason, met=False)
-        return plan, f"'{_next_name(plan, step)}' found no target within {within}: {reason}"
-
     def _start_if_condition_met(
         self, plan: Plan, step: Step, condition: That, opens_s: float, now: float
     ) -> tuple[Plan, str]:
@@ -308,7 +256,7 @@ class Triggers:
         """
         finding = self._watch.evaluate(condition, since=opens_s)
         if finding.answer is Answer.HELD:
-            new_plan, unmet = self._start(plan, step, opens_s, now)
+            new_plan, unmet = self._selection.start(plan, step, opens_s, now)
             if new_plan is not plan:
                 emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
             return new_plan, unmet
@@ -316,25 +264,11 @@ class Triggers:
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
             return (
                 plan,
-                f"'{_next_name(plan, step)}' was never started: its condition was not met within "
+                f"'{next_name(plan, step)}' was never started: its condition was not met within "
                 f"{step.within} ({finding.reason})",
             )
         self._announce(f"start '{step.name}'", finding.reason, now)
         return plan, ""
-
-    def _record_postponement(self, step: Step, due_s: float, start_s: float) -> None:
-        """Journal that a step with a fixed time starts more than ``AHEAD_S`` after it was due.
-
-        That margin is the time normally allowed for selecting targets. The judge decides whether the start is
-        too late. ``due_s`` and ``start_s`` are timeline seconds; the event gives them on the run clock.
-        """
-        if step.at is None or step.when is not None or start_s <= due_s + AHEAD_S:
-            return
-        is_protocol = step.at.anchor in ("next", "nth")  # timed by a protocol boundary, such as an epoch
-        if is_protocol or step.within is None:  # otherwise the scenario allows the wait
-            timeline_origin = self._clock.zero or 0.0
-            due, start = timeline_origin + due_s, timeline_origin + start_s
-            emit(self._write, PostponedEvent, step=step.name, due=due, start=start, protocol_time=is_protocol)
 
     def _announce(self, action: str, reason: str, now: float) -> None:
         """Report from time to time why a step's condition is not met."""
@@ -394,44 +328,6 @@ class Triggers:
         if missed:
             self._unrecovered.add(step)
         return f"'{step}' was never started: {missed}" if missed else ""
-
-    def _awaits_graph(self, step: Step, now: float) -> bool:
-        """Return whether a due step should wait, because a graph that selects its targets is unknown.
-
-        The step waits for at most ``SELECTION_WAIT_S``. Reading an unknown graph raises ChoiceError.
-        """
-        try:
-            for name in step.fault.graphs_needed():
-                self._watch.graph(name)
-        except ChoiceError:
-            return now < self._selecting_since.setdefault(step.name, now) + SELECTION_WAIT_S
-        return False
-
-    def _activate(self, plan: Plan, step: Step, due_s: float, sighting: Sighting | None) -> Plan:
-        """Schedule a step at ``due_s``, or later if the agents could not get it by then. Raises PlanError."""
-        began_s = self._clock.timeline()
-        at_s = max(due_s, began_s + self._lead_s(step))
-        facts = sighting.facts if sighting else None
-        activated = planning.activate(plan, step.name, at_s, facts=facts, graphs=self._watch.graph)
-        now = self._clock.timeline()
-        earliest = now + LEAD_S if step.fault.graphs_needed() else 0.0
-        has_waited = step.after_recovery or step.when is not None or sighting is not None
-        if has_waited and now > max(at_s, began_s + LEAD_S):
-            earliest = earliest or now + self._lead_s(step) + (now - began_s)  # planning again takes as long
-        if earliest > at_s:
-            # A large graph or a long timeline has used up the lead time. Schedule the step again with the
-            # same targets, but later, so that the fault keeps its duration.
-            chosen = {one.name: one.chosen for one in activated.index.by_name(step.name)}
-            activated = planning.activate(
-                replace(plan, choices={**plan.choices, **chosen}), step.name, earliest
-            )
-        self._selecting_since.pop(step.name, None)
-        self._unmatched.pop(step.name, None)
-        self._record_postponement(step, due_s, at_s)
-        if sighting is not None:
-            for occurrence in activated.index.by_name(_next_name(plan, step))[:1]:
-                self.aim.follow(occurrence, sighting, activated)
-        return activated
 
     def _end_if_condition_met(self, plan: Plan, step: Step, now: float) -> Plan:
         """Return the plan with the step's active occurrences ended if its ``until`` condition holds."""
@@ -514,15 +410,6 @@ class Triggers:
             if now - since >= _abort_hold_s(abort, plan):
                 return f"abort condition held: {finding.reason}"
         return ""
-
-
-def _is_aimed(plan: Plan, step: Step) -> bool:
-    """Return whether a step's next occurrence selects its targets by facts."""
-    return bool(step.fault.aims()) and (step.name not in plan.next_draws or step.reselects)
-
-
-def _next_name(plan: Plan, step: Step) -> str:
-    return plan.next_draws[step.name].name if step.name in plan.next_draws else step.name
 
 
 def _is_on_its_own(plan: Plan, step: Step, opens_s: float) -> bool:

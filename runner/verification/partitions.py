@@ -30,6 +30,8 @@ from runner.verification.heartbeats import (
 )
 from runner.verification.result import TOLERANCE_S, ClaimResult, format_span, three_valued
 
+RETRANSMISSION_S = 120.0
+"""The longest time between two TCP retransmissions on Linux."""
 SCAN_MARGIN_S = 0.5
 """Margin at phase boundaries. A reachability scan takes time and may span two phases."""
 NAT_UNCHECKED = (
@@ -331,10 +333,11 @@ def traffic_across(
 def _owes_acks(index: JournalIndex, a: str, b: str, t: float) -> bool:
     """Return whether the open direction of a one-way cut was cut earlier, and may acknowledge old data."""
     model = index.model_timeline
+    earlier = [max(one.done, t - RETRANSMISSION_S) for one in model.changes if one.done < t]
     return any(
         model.is_cut(t, receiver, sender)
         and not model.is_cut(t, sender, receiver)
-        and any(model.is_cut(one.done, sender, receiver) for one in model.changes if one.done < t)
+        and any(model.is_cut(then, sender, receiver) for then in earlier)
         for sender, receiver in ((a, b), (b, a))
     )
 

@@ -6,7 +6,7 @@ import math
 from collections.abc import Sequence
 from typing import Any
 
-from runner.records.verdict import ExpectationVerdict, Verdict
+from runner.records.verdict import CONTROL, ExpectationVerdict, Verdict
 
 FEW_TRIALS = 5
 MARGIN, FEW_TRIALS_MARGIN = 1.5, 2.0
@@ -20,6 +20,8 @@ def suggest(verdicts: Sequence[Verdict]) -> dict[str, dict[str, Any]]:
     """
     times: dict[str, list[float]] = {}
     for verdict in verdicts:
+        if verdict.faults and all(fault.kind == CONTROL for fault in verdict.faults):
+            continue  # it had nothing to recover from
         slowest: dict[str, float] = {}
         for one in verdict.expectations:
             if one.is_timed:

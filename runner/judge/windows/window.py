@@ -465,7 +465,10 @@ class Window:
             results = self.nodes.get(node)
             if results is None:
                 results = self.nodes[node] = NodeResults()
-            results.feed(t, answer, reason, finding.measured_from, may_lag=finding.may_lag)
+            if answer is Answer.VIOLATED and finding.answer is Answer.HELD and not finding.per_node:
+                results.feed(t, Answer.HELD, finding.reason)  # such as a follower, given "one leader"
+            else:
+                results.feed(t, answer, reason, finding.measured_from, may_lag=finding.may_lag)
 
     def unchecked_nodes(self) -> list[str]:
         """Return the nodes whose result was unknown at every sample, whatever the closing evaluation gave."""

@@ -2,6 +2,7 @@
 
 import pytest
 
+from runner.campaigns.sweeps.suggested_deadlines import suggest
 from runner.judge.judge import judge
 from runner.reports.digest.model import Mark
 from runner.reports.digest.passes import fault_items
@@ -32,6 +33,12 @@ def result_of(verdict, phase="after", *, standard):
 
 def test_a_control_does_not_move_the_deadline_of_a_real_fault():
     assert "violated" in result_of(verdict_of([(11, 27)], more="recovery: 10s\n"), standard=True)
+
+
+def test_a_control_suggests_no_deadline():
+    expect = "{after: idle, within: 5s, that: up}"
+    assert suggest([verdict_of([], expect=expect)])
+    assert not suggest([verdict_of([], steps=CONTROL, expect=expect)])
 
 
 def test_a_control_does_not_excuse_a_relapse():

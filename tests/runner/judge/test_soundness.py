@@ -94,6 +94,12 @@ def test_node_count_condition_is_unknown_if_an_unresponsive_node_could_change_th
     assert {share: result(journal, leaders("always", share)).verdict for share in shares} == shares
 
 
+@pytest.mark.parametrize(("share", "others"), [("exactly 1", "held"), ("25%", "violated")])
+def test_only_a_condition_that_each_node_should_meet_blames_the_others(share, others):
+    found = result(split(lambda t, n: {"leader": n == "n2"}), leaders("always", share))
+    assert (found.verdict, found.nodes["n2"].verdict, found.nodes["n1"].verdict) == ("held", "held", others)
+
+
 @pytest.mark.parametrize(("own", "verdict"), [("", "violated"), (None, "unknown"), ("n3", "held")])
 def test_leader_count_uses_only_what_each_node_reports_about_itself(own, verdict):
     journal = split(lambda t, n: {"leader": "n3" if n == "n1" or t < 10 else own})
