@@ -15,7 +15,24 @@ from tests.ci.stages import full_stage_of
 
 ON_EVERYTHING = ("run", "newest-python")
 _SEPARATE = re.compile(r"tests/(.*/)?test_\w+\.py|tests/bench/.*|.*\.md|\.ci/durations\.json")
-"""Tests, benchmarks and documents count only for the stages that use them. Any other file counts for all."""
+"""Tests, benchmarks and documents count only for the stages that use them."""
+_EXAMPLES = "avalanche cometbft cosmos etcd ethereum geth known-bugs libp2p litecoin nats redis spacemesh"
+_KUBERNETES = r"driver\W+kubernetes|networks\.\S*kubernetes|tests.cluster|mark\.cluster"
+FEATURES = {
+    "runner/networks/kubernetes/": _KUBERNETES,
+    "runner/networks/deploy/kubernetes/": _KUBERNETES,
+    "runner/campaigns/cluster/": _KUBERNETES,
+    "runner/campaigns/explore/": "explore|--budget|budget=",
+    "runner/campaigns/budget/": "--budget|budget=",
+    "runner/campaigns/sweeps/": "sweep|summary",
+    "runner/campaigns/watch/": r'"watch"|\.watch\b',
+    "runner/campaigns/gate/": "gate",
+    "runner/chaos_mesh/": "chaos.mesh",
+    "runner/exporters/": "--export|export=|exporters",
+    "scenarios/standard/": "gate|standard",
+    **{f"scenarios/{name}/": name.replace("-", ".") for name in _EXAMPLES.split()},
+}
+"""Folder → how tests mention it. It counts only for their stages. Any other file counts for all."""
 _MENTION = re.compile(r"\btest_\w+|\btests\.bench\b|[\w-]*\.md\b")
 _DOCSTRING = re.compile(r'(?:\A|:\n +)""".*?"""', re.DOTALL)
 _FULL_MARKER = re.compile(r"mark\.(full|system)\b|\bci\.marks\b")
@@ -53,6 +70,17 @@ def _mentions(name: str) -> frozenset[str]:
     return frozenset(_MENTION.findall(_DOCSTRING.sub("", _read(name).decode())))
 
 
+def _unused_features(stage: str, tests: set[str], files: list[str]) -> tuple[str, ...]:
+    """Return the features that neither a stage's tests mention, nor the fixtures beside its own tests."""
+    folders = {str(Path(name).parent) for name in tests if _is_own(name, stage)} - {"tests"}
+    beside = (name for name in files if str(Path(name).parent) in folders and not _SEPARATE.fullmatch(name))
+    texts = (
+        f"{name} {_DOCSTRING.sub('', _read(name).decode(errors='replace'))}" for name in (*tests, *beside)
+    )
+    text = " ".join(texts).lower()
+    return tuple(folder for folder, words in FEATURES.items() if not re.search(words, text))
+
+
 def dependencies(stage: str, files: list[str]) -> set[str]:
     if stage in ON_EVERYTHING:
         return set(files)
@@ -62,7 +90,9 @@ def dependencies(stage: str, files: list[str]) -> set[str]:
         mentioned = set().union(*map(_mentions, added))
         added = {name for name, labels in others.items() if labels & mentioned} - used
         used = used | added
-    return used
+    tests = {name for name in used if name.startswith("tests/") and _SEPARATE.fullmatch(name)}
+    unused = _unused_features(stage, tests, files)
+    return {name for name in used if not name.startswith(unused)}
 
 
 def fingerprint(stage: str, files: list[str]) -> str:

@@ -46,6 +46,9 @@ FILES = {
     "tests/agent/test_a.py": "from tests.docker.test_b import x",
     "tests/docker/test_b.py": "read('docs/guide.md')",
     "tests/system/test_c.py": '"""See docs/unread.md."""',
+    "tests/networks/test_d.py": "run('scenarios/nats/load.yaml')",
+    "tests/conformance/conftest.py": "NETWORK = {'driver': 'kubernetes'}",
+    "tests/conformance/test_e.py": "",
     "docs/guide.md": "",
 }
 
@@ -111,6 +114,9 @@ def test_full_fails_if_it_cannot_list_its_stages(tmp_path):
     [
         ("runner/new.py", ALL),
         ("tests/builders/data.json", ALL),
+        ("scenarios/nats/load.yaml", {"networks"}),
+        ("runner/networks/kubernetes/new.py", {"conformance"}),
+        ("runner/exporters/new.py", set()),
         ("docs/unread.md", set()),
         ("docs/guide.md", {"agent", "docker"}),
         ("tests/docker/test_b.py", {"agent", "docker"}),
