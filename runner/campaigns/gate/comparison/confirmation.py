@@ -68,6 +68,8 @@ def confirmations(progress: Sequence[Progress], suspicions: Sequence[Comparison]
             continue
         # A design that has run without measuring something will not measure it the next time either.
         untried = due - set(designs.values())
+        if design == "halves":  # both versions meet the same host, so it need not wait for the gate's end
+            untried -= {"rate", "size"}
         own = (one for one in suspicions if one.repeat == design)
         if not untried and any(due.isdisjoint({design, *map(designs.get, one.trials)}) for one in own):
             chosen.append(series.name)

@@ -110,6 +110,12 @@ def test_suspicion_gets_one_trial_before_all_others(results, expected):
     assert waiting(results) == expected
 
 
+def test_only_a_confirmation_that_needs_a_quiet_host_waits_for_the_overload():
+    overload = Series("overload", "overload.yaml", compares="rate", role="candidate")
+    results = [trial("periods", SLOW), trial("halves", LEAK), trial("crash")]
+    assert waiting(results, replace(GATE, series=(*SERIES, overload))) == ["swapped 1", "overload 1"]
+
+
 @pytest.mark.parametrize(
     ("last", "answer"),
     [
