@@ -88,9 +88,9 @@ class StopSettings(Values):
     """
     clean_codes: Annotated[list[Annotated[int, Field(ge=0, le=255)]], Field(min_length=1)] | None = None
     """Exit codes of a clean stop; any other is a crash. Death by signal n is 128 + n, so 143 for SIGTERM. No
-    setting of a unit excuses a panic or a fatal signal. Default: 0, the code of the stop signal and a systemd
-    unit's ``SuccessExitStatus``. Format 1 accepts other codes too, with a caveat, unless they show a fatal
-    signal or a panic.
+    setting of a unit excuses a panic or a fatal signal. Default: 0, the code of the stop signal, a systemd
+    unit's ``SuccessExitStatus`` and the previous version's codes. Format 1 accepts other codes too, with a
+    caveat, unless they show a fatal signal or a panic.
     """
 
     @field_validator("timeout")

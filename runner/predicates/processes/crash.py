@@ -32,7 +32,7 @@ class NoCrash(NodePredicate, name="no_crash"):
 
     This includes a program under a wrapper script, but not the script's short-lived helpers. A graceful stop
     is a crash if it ends in a fatal signal, a panic, or a code that the group's ``stop.clean_codes`` omits.
-    In format 2, those codes default to 0 and the code of the stop signal.
+    In format 2, those codes default to 0, the code of the stop signal, and those of the previous version.
 
     Under a script without ``exec``, the check can miss a child that lives for less than 0.5 s and, before
     Linux 6.15, a worker's fatal signal. Up to three children may exit with code 0 before the node is ready.
