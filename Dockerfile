@@ -5,7 +5,7 @@ FROM ${BASE} AS build
 WORKDIR /source
 COPY . .
 RUN python3 -m venv /opt/seatrial \
-    && /opt/seatrial/bin/pip install --no-cache-dir -c constraints.txt '.[chaostoolkit,evm,grpc,kubernetes]'
+    && /opt/seatrial/bin/pip install --no-cache-dir -c constraints.txt '.[chaostoolkit,evm,grpc,kubernetes,spacemesh]'
 
 FROM ${BASE}
 # e2fsprogs is for power losses and slow disks, OpenSSH for the ssh driver and for signing evidence.

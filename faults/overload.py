@@ -28,6 +28,9 @@ class Overload(Fault, kind="overload", short="raises", momentary=True):
     failed one is repeated at another node. The value is ``$word``, a register's ``$value``, or the number in
     ``$key=$number``. A write without these gets a longer ``$key``. A ``command`` or ``program`` gets at most
     32 KiB, because longer arguments and lines break many clients.
+
+    With the workload preset ``spacemesh``, the 7 blocks may take up to 120 s, and each write in flight needs
+    an idle wallet. Its payments carry no data, so ``size`` sends none.
     """
 
     beside: ClassVar[bool] = True

@@ -25,13 +25,14 @@ from runner.engine.observe.polling import node_substitutions
 from runner.networks.base import Driver, NetworkError, group_of
 from runner.networks.discovery import with_node_ports
 from runner.records.events.workloads import WorkloadEvent
-from runner.workload.config import EVM_KEY, REQUEST_VARIABLES, RequestTemplate, Workload
+from runner.workload.config import EVM_KEY, REQUEST_VARIABLES, SPACEMESH_API, RequestTemplate, Workload
 from runner.workload.history import RELAY_S
+from runner.workload.spacemesh import layout
 
 PAIR_EVERY_S = 0.5
 """Each writer-reader pair is read this often, as far as the rate and ``MAX_FANOUT`` allow."""
 _SIGNER = Path(runner.workload.__file__).with_name("evm_signer.py")
-_SIGNER_MODULES = ("btclib_secp256k1", "rlp", "Crypto")
+_EXTRAS = {"evm": ("btclib_secp256k1", "rlp", "Crypto"), "spacemesh": ("bech32", "blake3", "cryptography")}
 _CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
 
 
@@ -46,10 +47,12 @@ def first_searched_height(heights: Iterable[int]) -> int:
 
 def signing_problems(load: Workload, folder: Path) -> list[str]:
     """Return what keeps a workload from signing, as far as that is known before set-up has run."""
+    extra = "evm" if load.send.signs else "spacemesh"
+    if load.send.confirms and not all(map(find_spec, _EXTRAS[extra])):
+        remedy = f"install Seatrial with its extra, seatrial[{extra}]"
+        return [f"workload '{load.name}' signs transactions: {remedy}"]
     if not load.send.signs:
         return []
-    if not all(map(find_spec, _SIGNER_MODULES)):
-        return [f"workload '{load.name}' signs transactions: install Seatrial with its extra, seatrial[evm]"]
     try:
         _private_key(load.send, folder, str)
     except CredentialUnavailable:  # set-up may write the file
@@ -118,6 +121,12 @@ class RunningWorkload:
         """Seconds between two requests to a node."""
         return len(self.senders) / self.load.rate_hz
 
+    @property
+    def funding_s(self) -> float:
+        """The time allowed for funding the senders. Spacemesh first makes no block for two epochs."""
+        send = self.load.send
+        return self.timeout * (8 if send.pays else 2 if send.signs else 0)
+
     def phase(self, node: str) -> float:
         """Return the offset of a node's stream from the first stream, in seconds."""
         return round(self.senders.index(node) / self.load.rate_hz, 9)
@@ -157,7 +166,7 @@ class RunningWorkload:
             "fanout": self.fanout,
             "rotation_s": relay_to_all_readers_s,
         }
-        if self.load.send.signs:
+        if self.load.send.confirms:
             fields["confirms"] = True
         if self.load.contracts:
             fields["suites"] = [*SUITES]
@@ -216,7 +225,7 @@ class WorkloadRequests:
 
     def _stream(self, sending: RunningWorkload, node: str, first_number: int) -> dict[str, Any]:
         stream, count = sending.senders.index(node), len(sending.senders)
-        fields = self.send_request(sending.load, node, count)
+        fields = self.send_request(sending.load, node, count, stream)
         with_contracts = sorted({0, count // 2, count - 1}) if sending.load.contracts else []
         if stream in with_contracts:
             fields["evm"]["contracts"] = [with_contracts.index(stream), len(with_contracts)]
@@ -232,15 +241,21 @@ class WorkloadRequests:
         """Return a node's request headers with its current credentials. Raises NetworkError."""
         return [self.build(request, node).get("headers") for request in load.requests]
 
-    def send_request(self, load: Workload, node: str, streams: int = 1) -> dict[str, Any]:
+    def send_request(self, load: Workload, node: str, streams: int = 1, stream: int = 0) -> dict[str, Any]:
         """Return the fields that tell an agent how to send a workload's writes to a node.
 
         A ``register`` workload also reads its keys, and may update them by compare-and-swap (``cas``). Those
-        requests are included. ``streams`` is the number of nodes that get writes. Raises NetworkError.
+        requests are included. ``streams`` is the number of nodes that get writes, and ``stream`` this node's
+        index among them. Raises NetworkError.
         """
         fields, register = self.build(load.send, node), load.register
         if load.send.signs:
             fields["evm"] |= {"streams": streams, "behind": load.find.behind if load.find else 0}
+        if load.send.pays:
+            timeout_s = load.timeout.seconds(self._driver.network.units)
+            banks = layout.bank_count(streams, load.rate_hz * timeout_s)
+            funding = {"name": load.name, "banks": banks, "stream": stream, "streams": streams}
+            fields["program"].append(json.dumps({"timeout_s": timeout_s, **funding}))
         if register is not None:
             paths = {"value_path": list(register.value), "revision_path": list(register.revision)}
             fields["register"] = {
@@ -292,6 +307,11 @@ class WorkloadRequests:
         self, request: RequestTemplate, node: NodeInfo, substitute_variables: Substitute
     ) -> dict[str, Any]:
         """Return the fields that say how to send a request: a command line, or an HTTP or RPC call."""
+        if request.pays:
+            http = self._http_fields(request, node, substitute_variables)
+            host, path = http.get("host", "127.0.0.1"), http["path"].partition(SPACEMESH_API)[0]
+            url = f"http://{f'[{host}]' if ':' in host else host}:{http['port']}{path}"
+            return {"program": [*request.program, url], "python": True, "cwd": "/"}
         if request.program or request.ask.command:
             return self._command_fields(request, substitute_variables)
         return self._http_fields(request, node, substitute_variables)

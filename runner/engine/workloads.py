@@ -243,7 +243,7 @@ class WorkloadController:
             senders=early_senders,
             controls=self_test_nodes,
             within_s=load.within.seconds(self._live.driver.network.units),
-            funding_s=2 * workload.timeout if load.send.signs else 0.0,
+            funding_s=workload.funding_s,
             has_contracts=bool(load.contracts),
         )
 

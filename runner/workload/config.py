@@ -23,6 +23,9 @@ REQUEST_VARIABLES = (
 """Per-request variables, substituted at send time in addition to the per-node variables."""
 EVM_KEY = "EVM_KEY"
 """The name under which the ``env`` of a request that ``signs`` has the source of the private key."""
+SPACEMESH_API = "/spacemesh.v2alpha1."
+SPACEMESH_CLIENT = ("-m", "runner.workload.spacemesh.client")
+"""The ``program`` of a request that ``pays``, as arguments for the agent's Python."""
 
 
 @dataclass(frozen=True)
@@ -84,6 +87,17 @@ class RequestTemplate:
     def signs(self) -> bool:
         """Whether Seatrial supplies the request's parameter, a signed EVM transaction."""
         return self.ask.rpc == "eth_sendRawTransaction" and not self.ask.params
+
+    @property
+    def pays(self) -> bool:
+        """Whether Seatrial's Spacemesh client supplies the body: a signed payment, or its recipient."""
+        query = self.ask
+        return SPACEMESH_API in (query.http or "") and not (query.sent or self.body or self.method)
+
+    @property
+    def confirms(self) -> bool:
+        """Whether the senders are funded first, and a write is acknowledged only in a block."""
+        return self.signs or self.pays
 
     @property
     def about(self) -> str:

@@ -5,6 +5,9 @@ import json
 import runpy
 import shutil
 import tarfile
+from contextlib import closing
+from http.client import HTTPConnection
+from http.server import HTTPServer
 from pathlib import Path
 
 import pytest
@@ -100,6 +103,10 @@ def test_a_real_partition_with_payments_holds_unless_a_node_stops_verifying(
     journal, scenario = runs / "partition-30-70" / "journal.jsonl", runs / "live" / "partition-30-70.yaml"
     # The recording ends before the shipped deadline.
     scenario.write_text(scenario.read_text().replace("4 epochs", "2 epochs"))
+    network = runs / "live" / "network.yaml"
+    network.write_text(
+        network.read_text().replace("workload: spacemesh", "workload: {send: spacemesh, name: load}")
+    )
     events = [json.loads(line) for line in journal.read_text().splitlines()]
     for nodes in (event["nodes"] for event in events if event["event"] == "sample"):
         facts = nodes.get("n3", {}).get("facts", {})
@@ -113,7 +120,7 @@ def test_a_real_partition_with_payments_holds_unless_a_node_stops_verifying(
 
 
 def test_the_gate_runs_each_scenario_twice():
-    gate = read_gate(LIVE / "gate.yaml", allow_exec=True).gate
+    gate = read_gate(LIVE / "gate.yaml", allow_exec=False).gate
     assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(EXPECTED, 2)
 
 
@@ -125,3 +132,18 @@ def test_a_generated_node_identity_has_the_libp2p_format(tmp_path, capsys):
     assert len(key) == 68
     assert identity["ID"] == capsys.readouterr().out == script["peer_id"](key[-32:])
     assert identity["ID"].startswith("12D3KooW")
+
+
+def test_the_bootstrap_server_has_a_beacon_for_every_epoch_and_no_active_set():
+    with HTTPServer(("127.0.0.1", 0), runpy.run_path(str(LIVE / "beacons.py"))["Handler"]) as server:
+
+        def get(path):
+            with closing(HTTPConnection(*server.server_address)) as connection:
+                connection.request("GET", path)
+                server.handle_request()
+                response = connection.getresponse()
+                return response.status, response.read()
+
+        epoch = json.loads(get("/epoch-31-update-bc")[1])["data"]["epoch"]
+        assert (epoch["number"], len(bytes.fromhex(epoch["beacon"]))) == (31, 4)
+        assert get("/epoch-31-update-as")[0] == 404

@@ -15,6 +15,7 @@ import os
 import re
 import select
 import subprocess
+import sys
 from collections import deque
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -75,10 +76,11 @@ class ProgramTransport:
 
         ``done`` receives each request with its end time and outcome. With ``compare``, which checks a value
         that was found, the program looks keys up. Without it, the program sends writes that carry random
-        values from ``words``.
+        values from ``words``. With the setting ``python``, ``program`` has the arguments of this interpreter.
         """
         node = str(described["node"])
-        command = read_command(node, {**described, "command": described["program"]})
+        argv = [sys.executable, *described["program"]] if described.get("python") else described["program"]
+        command = read_command(node, {**described, "command": argv})
         env = {"PYTHONUNBUFFERED": "1", **command.env}  # or Python would buffer the responses
         self._command = NodeCommand(node, command.argv, env, command.cwd)
         self._loop, self._nodes, self._random_words, self._done = loop, nodes, words, done

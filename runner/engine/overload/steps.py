@@ -32,6 +32,8 @@ from runner.records.overloads import describe
 from runner.scenario.model import Scenario
 
 SECONDS, BLOCKS, MAX_STRETCH = 7.0, 7, 4
+MAX_PAYMENT_S = 120.0
+"""Spacemesh's layers are slow. Over only two of them, the peak would depend on when the step began."""
 Job = Callable[[], OverloadResult]
 
 
@@ -61,7 +63,8 @@ class OverloadSteps:
             node.name for node in live.driver.nodes if now not in states.exempt(node.name, Duty.RESPOND)
         }
         block_s = live.watch.history.learnt.get("interval_s") or 0.0
-        seconds = max(SECONDS, min(BLOCKS * block_s, MAX_STRETCH * SECONDS))
+        pays = any(load.send.pays for load in self._scenario.workload)
+        seconds = max(SECONDS, min(BLOCKS * block_s, MAX_PAYMENT_S if pays else MAX_STRETCH * SECONDS))
         try:
             jobs = self._writes(agents, occurrence.name, fault, running, seconds)
         except NetworkError as error:

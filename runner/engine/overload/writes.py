@@ -14,6 +14,7 @@ from runner.engine.overload.read_back import Writes, read_back, sample, writes_i
 from runner.engine.overload.templates import with_large_values, with_unique_keys
 from runner.engine.workload_requests import RunningWorkload, WorkloadRequests
 from runner.records.events.workloads import OverloadResult
+from runner.workload.spacemesh import layout
 
 PER_NODE, IN_ALL, COMMANDS = 768, 4608, 32
 """The most writes in flight. The first leaves room in a node's common limit of 1024 open files."""
@@ -64,6 +65,8 @@ class OverloadWrites:
     def _obstacle(self) -> str:
         if self._workload.load.register and self._load.send.program:
             return "a register's program writes only its few keys"
+        if self._load.send.pays and self._fault.raises == "size":
+            return "a payment carries no data"
         return "" if self._streams else "no recipient of the workload is running"
 
     def rise(self, seconds: float) -> OverloadResult:
@@ -71,6 +74,9 @@ class OverloadWrites:
         if obstacle := self._obstacle():
             return {"load": self._load.name, "untried": obstacle}
         most = COMMANDS if self._load.send.ask.command else min(PER_NODE, IN_ALL // len(self._streams))
+        if self._load.send.pays:
+            in_flight = self._load.rate_hz * self._workload.timeout
+            most = min(most, layout.spare_wallets(len(self._workload.senders), in_flight))
         reports = self._send(self._streams, seconds, seconds=seconds, most=max(1, most))
         result: OverloadResult = {"load": self._load.name, "requests": requests_of(reports.values())}
         result["peak"] = peak_of(reports.values())

@@ -10,6 +10,7 @@ protocol:
   waive:
     - {check: no_conflict, reason: Spacemesh may revert layers}
     - {check: never_back, reason: Spacemesh may revert layers}
+  skip: {large-values: a Spacemesh transaction carries no data}
 observe:
   # A node that is short of CPU takes about 1.5 times as long over gRPC as over JSON, whichever client calls it.
   - grpc: spacemesh.v2alpha1.NodeService/Status

@@ -4,13 +4,14 @@ about: >-
   hash, both in hexadecimal; neither is final. Until the first real layer, 'synced' is false and there is no 'height'.
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1)
 tried: live
-ran_against: go-spacemesh 1.7.6
+ran_against: go-spacemesh 1.7.4 and 1.7.6
 protocol:
   recovery: 8 epochs
   blocks: always
   waive:
     - {check: no_conflict, reason: Spacemesh may revert layers}
     - {check: never_back, reason: Spacemesh may revert layers}
+  skip: {large-values: a Spacemesh transaction carries no data}
 observe:
   - http: /spacemesh.v2alpha1.NodeService/Status
     post: {}
@@ -35,7 +36,6 @@ observe:
   - facts:
       height: (started == `true` && applied) || null
       synced: started == `true` && reports_synced
-# The calls were checked against the API's definitions and recorded responses, but have not run against a real node.
 # A layer may be reverted, so only objects that are named by their ID are compared by value.
 calls:
   NetworkService/Info:

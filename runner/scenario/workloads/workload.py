@@ -41,6 +41,10 @@ PRESETS = Path(runner.workload.__file__).parent / "presets"
 DEFAULT_RATE_HZ = 10.0
 _BLOCK_TIMEOUT = Duration(30)
 """The default timeout of signed transactions, which are acknowledged only in a block."""
+_PAYMENT_RATE_HZ = 2.0
+"""The default rate of Spacemesh payments. The wallets to fund grow with the rate."""
+_LAYERS_TIMEOUT = Duration(60)
+"""The default ``timeout`` and ``find.within`` of Spacemesh payments: five layers of a test network."""
 _RUNTIME_FIELDS = ("where", "pick", "by")
 _REQUESTS: Mapping[str, type[RequestFields]] = {
     "send": SendFields,
@@ -158,6 +162,9 @@ def _read_one_workload(
     if fields.contracts and not send.signs:
         text = "only the preset 'evm' runs contracts: remove 'contracts', or use that preset in 'send'"
         context.report.add((*loc, "contracts"), text, key=True)
+    if send.pays and (send.ask.tls or send.ask.login or send.ask.token or send.ask.headers):
+        text = "the preset 'spacemesh' uses plain HTTP: remove 'tls', 'login', 'token' and 'headers'"
+        context.report.add((*loc, "send"), text, key=True)
     if preset is None and (find or read):
         _require_unique_writes(send, (*loc, "send"), context)
     return _build_workload(fields, preset, send=send, find=find, read=read, register=register)
@@ -193,15 +200,18 @@ def _build_workload(
     register: Register | None,
 ) -> Workload:
     """Combine a workload's parsed requests with its other fields, and fill in the defaults."""
+    timeout, lookup = fields.timeout, fields.find or LookupFields()
+    if send.confirms and "timeout" not in fields.model_fields_set:
+        timeout = _LAYERS_TIMEOUT if send.pays else _BLOCK_TIMEOUT
     return Workload(
         name=fields.name or (preset.name if preset else "load"),
         send=send,
         find=find,
-        rate_hz=fields.rate or DEFAULT_RATE_HZ,
-        timeout=_BLOCK_TIMEOUT if send.signs and "timeout" not in fields.model_fields_set else fields.timeout,
+        rate_hz=fields.rate or (_PAYMENT_RATE_HZ if send.pays else DEFAULT_RATE_HZ),
+        timeout=timeout,
         to=fields.to or Targets(),
-        at=fields.find.at if fields.find and fields.find.at else Targets(),
-        within=fields.find.within if fields.find else Duration(30),
+        at=lookup.at or Targets(),
+        within=_LAYERS_TIMEOUT if send.pays and "within" not in lookup.model_fields_set else lookup.within,
         preset=preset.name if preset else "",
         read=read,
         read_at=fields.read.at if fields.read else None,
@@ -235,7 +245,7 @@ def _preset_with_overrides(
         text = f"preset '{use}' needs the private key of a funded account"
         context.report.add(send_loc, f"{text}: write send: {{use: {use}, key: {{env: NAME}}}}")
     elif key is not None and not preset.send.signs:
-        context.report.add(send_loc, f"preset '{use}' signs nothing: remove 'key', or use the preset 'evm'")
+        context.report.add(send_loc, f"preset '{use}' takes no key: remove 'key', or use the preset 'evm'")
     elif key is not None:
         query = replace(preset.send.ask, env={EVM_KEY: key.model_dump(exclude_none=True)})
         preset = replace(preset, send=replace(preset.send, ask=query))

@@ -305,7 +305,7 @@ class WorkloadFields(Values):
     short: ClassVar[str | None] = "send"
     send: str | SendFields
     """Write request, or a preset: ``transactions``, ``bitcoind``, ``cometbft``, ``etcd``, ``evm``,
-    ``geth``, ``etcd-register`` or ``consul-register``.
+    ``geth``, ``spacemesh``, ``etcd-register`` or ``consul-register``.
     """
     find: LookupFields | None = None
     """Request that reads acknowledged writes back at the end. A preset has its own, of which ``at``,
@@ -322,12 +322,12 @@ class WorkloadFields(Values):
     otherwise false.
     """
     rate: RateField | None = None
-    """Total request rate across all nodes. Default: ``10/s``."""
+    """Total request rate across all nodes. Default: ``10/s``, or ``2/s`` with the preset ``spacemesh``."""
     to: SetField | None = None
     """Nodes that receive the requests, round-robin. Default: all nodes."""
     timeout: DurationField = Duration(5)
     """Request timeout. After a timeout the outcome is unknown: the write may have been applied. With the
-    preset ``evm``, the default is 30 s.
+    preset ``evm``, the default is 30 s, and with ``spacemesh`` 60 s.
     """
     name: NameField | None = None
     """Name by which predicates refer to the workload. Default: the preset's name, otherwise ``load``."""

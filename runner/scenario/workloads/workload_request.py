@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from runner.scenario.document.parse_context import Context
@@ -10,7 +11,7 @@ from runner.scenario.model import ForeignProgram
 from runner.scenario.observers.observe_fields import check_headers, request_of
 from runner.scenario.problems import Loc
 from runner.scenario.workloads.workload_fields import LookupFields, ReadFields, RequestFields, json_path
-from runner.workload.config import RequestTemplate
+from runner.workload.config import SPACEMESH_CLIENT, RequestTemplate
 
 REQUEST_KINDS = ("rpc", "command", "program", "http")
 """Request kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
@@ -55,7 +56,8 @@ def parse_request(
         context.programs.append(
             ForeignProgram("workload", argv[0], command_line, context.report.value_position(loc))
         )
-    return _to_request(fields)
+    request = _to_request(fields)
+    return replace(request, program=SPACEMESH_CLIENT) if request.pays else request
 
 
 def _check_keys(kind: str, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:

@@ -5,13 +5,8 @@ units: {layer: 12s, epoch: 5 layers}
 genesis: $genesis
 quorum: 1/2
 observe: [spacemesh, spacemesh-metrics]
-workload:
-  send: {program: [python3, -B, ./client.py, $name, 'http://127.0.0.1:9094']}
-  find: {program: [python3, -B, ./client.py, $name, 'http://127.0.0.1:9094'], value: $number, counts: true, within: 60s}
-  rate: 1/s
-  timeout: 60s
+workload: spacemesh
 setup:
-  - {of: smeshers, run: [python3, ./wallet.py, $name], save: wallets}
   - {run: [date, -u, +%FT%TZ, --date, 30 seconds], save: genesis}
   - {of: smeshers, run: [python3, ./identity.py, $data/p2p/p2p.key], save: id}
 nodes:
@@ -33,7 +28,6 @@ nodes:
     files: {node.json: node.json}
     lists:
       boot: {of: smeshers, each: /ip4/$address/tcp/7513/p2p/$id}
-      accounts: {of: smeshers, each: $wallets}
     run: [go-spacemesh, -c, $data/node.json, -d, $data, --listen, /ip4/$address/tcp/7513, --bootnodes, $boot, --min-peers, $(smeshers-1)]
     ports: {p2p: 7513}
     ready: {port: 9094, within: 90s}

@@ -90,6 +90,13 @@ def test_line_based_client_responses_are_classified_per_key(lab, monitor):
     assert {why for n, why in recorded.unknown["n0"].items() if n % 4 == 3} == {"it said: hm"}
 
 
+def test_bundled_client_runs_in_the_agents_interpreter(lab, monitor):
+    _, *arguments = program("print(key, 'refused', sys.version_info.minor)")
+    begin(monitor, {"node": "n0", "program": arguments, "python": True}, rate=10, timeout=5)
+    time.sleep(0.2)
+    assert set(end(monitor).refused["n0"].values()) == {str(sys.version_info.minor)}
+
+
 def test_client_that_responds_in_order_may_omit_the_key(lab, monitor, tmp_path):
     """Responses stay aligned even after one arrives too late."""
     release = tmp_path / "release"

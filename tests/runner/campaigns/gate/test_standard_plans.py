@@ -11,6 +11,7 @@ NETWORKS = {
     "etcd": (SCENARIOS / "etcd/release-network.yaml", {"old": "a", "new": "b"}),
     "cometbft": (SCENARIOS / "cometbft/network.yaml", {}),
     "cosmos": (SCENARIOS / "cosmos/network.yaml", {"old": "a", "new": "b", "plan": "v2", "halt": "30"}),
+    "spacemesh": (SCENARIOS / "spacemesh/live/release-network.yaml", {"old": "a", "new": "b"}),
     "compose": (SCENARIOS / "deploy/compose-network.yaml", {"image": "node"}),
     "existing": (
         {

@@ -13,7 +13,7 @@ from runner.engine.calls.group_round import take_arguments
 from runner.scenario.observers.call_fields import arguments_of
 from tests.builders.read_calls import network_scenario
 
-# From etcd 3.4.23, CometBFT 0.38.26 with kvstore, geth 1.13.15 and Litecoin Core 0.21.2.1.
+# From etcd 3.4.23, CometBFT 0.38.26 with kvstore, geth 1.13.15, Litecoin Core 0.21.2.1, go-spacemesh 1.7.4.
 RECORDED = json.loads(lzma.decompress(Path(__file__).with_name("real_responses.json.xz").read_bytes()))
 
 
@@ -37,7 +37,7 @@ def test_every_call_gets_its_arguments(preset):
     assert skipped == cosmos - {"cosmos app/version"}
 
 
-@pytest.mark.parametrize("preset", [*RECORDED, "evm", "beacon", "spacemesh-grpc"])
+@pytest.mark.parametrize("preset", sorted({*RECORDED, "evm", "beacon", "spacemesh-grpc"} - {"spacemesh"}))
 def test_preset_has_final_data_missing_objects_and_a_subscription(preset):
     assert {"final", "node", "missing"} <= {call.about for call in calls(preset)}
     assert any(call.subscribes or call.call.request.messages for call in calls(preset))

@@ -73,7 +73,8 @@ def test_every_field_has_a_description(topic):
 
 def test_explain_takes_the_description_and_the_default_of_a_field_from_its_docstring():
     rate = next(field for field in explain("workload")["fields"] if field["name"] == "rate")
-    assert (rate["about"], rate["default_text"]) == ("Total request rate across all nodes.", "``10/s``")
+    assert rate["about"] == "Total request rate across all nodes."
+    assert rate["default_text"].startswith("``10/s``")
 
 
 def test_every_computed_fact_is_explained():
