@@ -13,6 +13,7 @@ from runner.evidence.findings.share import names
 from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.chain.chain_comparison import Disagreement
 from runner.predicates.chain.chain_safety import Agree
+from runner.predicates.chain.progress import Progress
 from runner.predicates.processes.up import Up
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
 from runner.predicates.service.serves import Serves, evaluation_time, recent_spans
@@ -91,7 +92,9 @@ class EachServes(Serves):
         if view.phase != "before" or not recipients:
             return super().examine_load(load, view)
         now = evaluation_time(load, recipients, view)
-        start = max(load.started_at, now - _examined_s(load, recipients))
+        # The first fault may hit every request that still waits for its block, so look back beyond those.
+        block_s = Progress(fact="height").rise_interval_s(view.memory, view.units) if load.confirms else 0.0
+        start = max(load.started_at, now - _examined_s(load, recipients) - min(load.timeout, 2 * block_s))
         recent = {node: tally([(load.streams[node], start, now)]) for node in recipients}
         due = [requests.due for requests in recent.values()]
         if sum(due) < MIN_REQUESTS or min(due) < MIN_NODE_REQUESTS:
