@@ -110,6 +110,8 @@
   [{verdict: inconclusive, unverified: [link-5], gaps: [fault]}]
 "recorded/runs::roll-with-slow-polls":
   [{verdict: violated, violated: [rare-behind, slow-behind, stopping], unknown: [not-polled, polled-too-rarely, out-of-phase]}]
+"recorded/runs::spacemesh-upgrade-of-half":
+  [{verdict: held, unverified: [reconnects.1, reconnects.2, reconnects.3, reconnects.4, reconnects.5, reconnects.6, reconnects.7, reconnects.8, reconnects.9, reconnects.10, reconnects.11, reconnects.12]}]
 "system/test_attach.py::test_agent_disconnect_longer_than_the_lease_ends_the_run_with_the_reason":
   [{verdict: inconclusive, unverified: [split], gaps: [early_end, host, fault, expectation]}]
 "system/test_attach.py::test_commands_up_exec_inject_and_down_work_on_an_attached_network":
