@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
@@ -53,9 +53,10 @@ class ResetMeasurement(Measurement):
         ``cuts`` selects the node pairs.
         """
         if self._run.timeline() < at_s:
-            self._run.ask(
-                "streams", partial(self._record_before_reset, occurrence, cuts, at_s), monitor=True, of=cuts
-            )
+            self._list(cuts, partial(self._record_before_reset, occurrence, cuts, at_s))
+
+    def _list(self, cuts: Mapping[str, Any], callback: Callable[[Mapping[str, Any]], None]) -> None:
+        self._run.ask("streams", callback, monitor=True, of=cuts, inodes=True)
 
     def _record_before_reset(
         self, occurrence: str, cuts: Mapping[str, Any], at_s: float, reply: Mapping[str, Any]
@@ -65,19 +66,22 @@ class ResetMeasurement(Measurement):
         ``reply`` is the first listing, ``cuts`` selects the node pairs, and ``at_s`` is the timeline time of
         the reset.
         """
-        before = _connections(reply)
-        listed_at = self._run.journalled(reply["at"])  # on the run clock
-        callback = partial(self._journal_survivors, occurrence, before, listed_at)
-        self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", callback, monitor=True, of=cuts))
+        callback = partial(self._journal_survivors, occurrence, reply, self._run.journalled(reply["at"]))
+        self._run.ahead(at_s + SETTLE_S, partial(self._list, cuts, callback))
 
     def _journal_survivors(
-        self, occurrence: str, before: set[Connection], since: float, reply: Mapping[str, Any]
+        self, occurrence: str, earlier: Mapping[str, Any], since: float, reply: Mapping[str, Any]
     ) -> None:
         """Journal the connections that were listed both before and after the reset.
 
-        ``before`` was listed at the journal time ``since``. ``reply`` is the listing after the reset.
+        ``earlier`` is the listing at the journal time ``since``. ``reply`` is the listing after the reset.
         """
-        survivors = before & _connections(reply)
+        before = _connections(earlier["streams"])
+        old_inodes = {(a, b, ports): inode for a, b, ports, inode in earlier.get("inodes", ())}
+        replaced = _connections(
+            row for row in reply.get("inodes", ()) if old_inodes.get((*row[:3],), row[3]) != row[3]
+        )
+        survivors = (before & _connections(reply["streams"])) - replaced
         emit(
             self._run.write,
             ResetCheckEvent,
@@ -89,13 +93,13 @@ class ResetMeasurement(Measurement):
         )
 
 
-def _connections(reply: Mapping[str, Any]) -> set[Connection]:
+def _connections(streams: Iterable[Sequence[Any]]) -> set[Connection]:
     """Deduplicate streams into connections, identified by the sorted nodes and their ports.
 
     Each stream is (node, peer, "local port>remote port", bytes), and both ends of a connection may list it.
     """
     connections = set()
-    for a, b, port_pair, _ in reply["streams"]:
+    for a, b, port_pair, _ in streams:
         local_port, _, remote_port = str(port_pair).partition(">")
         connections.add(
             (a, b, f"{local_port}>{remote_port}") if a <= b else (b, a, f"{remote_port}>{local_port}")

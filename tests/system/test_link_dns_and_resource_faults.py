@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -133,3 +134,38 @@ def test_link_dns_and_reset_faults_apply_to_an_attached_network(run, tmp_path: P
     for name in ("slow", "gone", "narrow"):
         found = fault(ended.verdict, name)
         assert (found["effective"], found["healed"]) == (True, True), found
+
+
+DIALS_FROM_ITS_PORT = """
+import socket, sys, time
+from contextlib import suppress
+
+def bound():
+    own = socket.socket()
+    own.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    own.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+    own.bind((sys.argv[1], 7000))
+    return own
+
+listener = bound()
+listener.listen()
+while True:
+    with suppress(OSError), listener.accept()[0] if sys.argv[1] == sys.argv[2] else bound() as peer:
+        if sys.argv[1] != sys.argv[2]:
+            peer.connect((sys.argv[2], 7000))
+        peer.recv(1)
+    time.sleep(0.02)
+"""
+
+
+def test_reset_is_verified_if_the_nodes_reconnect_with_the_same_ports(run, tmp_path: Path):
+    """libp2p dials from its listening port."""
+    (tmp_path / "node.py").write_text(DIALS_FROM_ITS_PORT)
+    (path := tmp_path / "ports.yaml").write_text(
+        "seatrial: 1\nnetwork:\n  driver: local\n"
+        f"  nodes: {{count: 2, run: [{sys.executable}, node.py, $address, $n1.address], ready: {{port: 7000}}}}\n"
+        "timeline: [{at: 1s, reset: {between: [n1, n2]}, name: gone}]\n"
+        "expect: [{before: faults, that: connected}, {after: gone, within: 5s, that: connected}]\n"
+    )
+    ended = run(path)
+    assert (ended.code, fault(ended.verdict, "gone")["effective"]) == (0, True), str(ended)

@@ -228,6 +228,7 @@ class Monitor:
           ``connections.unidentified`` and ``connections.unidentified_udp``.
         - ``closed``: ``[node, peer or null, port]`` for TIME_WAIT sockets at declared ports, with several
           hosts.
+        - ``inodes``, if the request sets that field: ``[a, b, key, inode]`` for a's socket of a connection.
         """
         # ``blocks`` lists groups of nodes. A cut is [from block, to block], optionally followed by its ports.
         partition = request.fields["of"]
@@ -235,10 +236,16 @@ class Monitor:
         ports = ports_between(partition["blocks"], partition["cut"])  # by pair; empty if all are blocked
         # Only local nodes can be inspected.
         names = list({name for pair in pairs for name in pair if name not in self._nodes.remote})
-        self._loop.task(self._scan_partition(pairs, ports, names), request.ok, request.failed)
+        scan = self._scan_partition(pairs, ports, names, has_inodes=bool(request.fields.get("inodes")))
+        self._loop.task(scan, request.ok, request.failed)
 
     def _scan_partition(
-        self, pairs: set[tuple[str, str]], ports: dict[tuple[str, str], set[Port]], names: list[str]
+        self,
+        pairs: set[tuple[str, str]],
+        ports: dict[tuple[str, str], set[Port]],
+        names: list[str],
+        *,
+        has_inodes: bool,
     ) -> Task[dict[str, Any]]:
         """Return the traffic between the separated (sender, receiver) ``pairs`` at the nodes ``names``.
 
@@ -255,6 +262,8 @@ class Monitor:
         if ports:
             traffic = {kind: at_ports(streams, ports, self._nodes.ports) for kind, streams in traffic.items()}
             blocked_ports = self._port_numbers(ports)
+        if has_inodes:
+            traffic["inodes"] = yield from self._sockets.inodes(names)
         # An unidentified connection has a remote address that matches no node, for example after NAT.
         traffic["unidentified"] = unidentified_connections(table, blocked_ports)
         closed = yield from self._sockets.closed_connections(names)

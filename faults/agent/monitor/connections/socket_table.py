@@ -451,6 +451,26 @@ class Sockets:
             for inode, peer_inode in peer_inodes.items()
         }
 
+    def inodes(self, names: Iterable[str]) -> Task[list[list[Any]]]:
+        """Return ``[node, peer, port key, inode]`` for these nodes' sockets to other nodes. Raises Refused.
+
+        A program that dials from its listening port, as libp2p does, reconnects with the same ports. Only
+        the inode tells the new connection from the old one. A socket has none until it is accepted.
+        """
+        nodes = {watched.index: watched for watched in (*self._nodes.remote.values(), *self._nodes)}
+        ids = address_ids(nodes.values())
+        found = []
+        for node in self._nodes.select(names):
+            if node.lacks_namespace:
+                continue
+            for row in self._query(node, lambda sock: rows(sock, self._buffer, set())):
+                if row.inode and row.source in ids and row.target in ids:
+                    own, peer = ids[row.source], ids[row.target]
+                    key = f"{_format_port(own, row.port)}>{_format_port(peer, row.peer_port)}"
+                    found.append([nodes[node_of(own)].name, nodes[node_of(peer)].name, key, row.inode])
+            yield None
+        return found
+
     def closed_connections(self, names: Iterable[str]) -> Task[list[list[Any]]]:
         """List the nodes' recently closed TCP connections, as ``[node, peer or None, port]``. Raises Refused.
 
