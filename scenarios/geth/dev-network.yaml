@@ -2,13 +2,14 @@
 driver: local
 observe: {use: geth, without: [finalized]}  # it only marks every 32nd block as final, which each recovery would await
 workload: {send: {use: evm, key: {file: keys/g1}}, rate: 10/s}
+# Without peers, only an archive node keeps its blocks in a crash.
 nodes:
   names: g
   count: 1
   files: {keystore/key: keys/g1.json}  # the developer chain funds the first account that it finds
-  run: [$old, --dev, --dev.period, 1, --datadir, $data, --password, keys/password, --http, --ipcdisable, --nodiscover, --port, 0]
+  run: [$old, --dev, --dev.period, 1, --gcmode, archive, --datadir, $data, --password, keys/password, --http, --ipcdisable, --nodiscover, --port, 0]
   version: old
   versions:
     new:
-      run: [$new, --dev, --dev.period, 1, --datadir, $data, --password, keys/password, --http, --ipcdisable, --nodiscover, --port, 0]
+      run: [$new, --dev, --dev.period, 1, --gcmode, archive, --datadir, $data, --password, keys/password, --http, --ipcdisable, --nodiscover, --port, 0]
   ready: {port: 8545}
