@@ -13,6 +13,7 @@ from runner.evidence.decision.view import View
 from runner.evidence.findings.spans import Spans
 from runner.evidence.observed.fact_history import FactHistory
 from runner.evidence.observed.node_states import Duty, State
+from runner.evidence.observed.stops import Stop
 from runner.evidence.observed.time_series import Series
 
 TIP = 2
@@ -166,9 +167,7 @@ def blackouts(view: View, *, with_disk_faults: bool = False) -> Iterator[Blackou
         for (start, restarted), (end, _) in pairwise([*periods, (now, now)]):
             honest = (node for node in series if view.honest_until(node) > restarted)
             heights = {node: series[node] for node in honest if series[node].before(start) is not None}
-            clean = {
-                one.node for one in stops if not one.forced and start - one.limit_s <= one.began <= restarted
-            }
+            clean = {one.node for one in stops if _was_stopped_by(view, one, start, restarted)}
             if not with_disk_faults and Spans(view.memory.disk_faults).overlapping(start, restarted):
                 unsettled = []
                 continue
@@ -181,6 +180,13 @@ def blackouts(view: View, *, with_disk_faults: bool = False) -> Iterator[Blackou
             if heights and start >= view.since - view.sample_s and own.owed > 0:
                 unsettled.append(own)
             yield from unsettled
+
+
+def _was_stopped_by(view: View, stop: Stop, start: float, end: float) -> bool:
+    """Return whether a completed graceful stop is why its node was down from ``start`` to ``end``."""
+    starts = view.memory.states.starts(stop.node)
+    has_run_since = any(stop.began < one.began and one.responded + view.sample_s < start for one in starts)
+    return not (stop.forced or has_run_since) and start - stop.limit_s <= stop.began <= end
 
 
 def is_steady(view: View) -> bool:

@@ -59,3 +59,14 @@ def test_one_replay_does_not_count_as_the_making_of_the_blocks_that_another_repl
 
     result = verdict_of(facts, step="restart-all", second_crash=(HEAL + 20, HEAL + 21), until=HEAL + 45)
     assert "keeps_chain" not in failed(result)
+
+
+def test_a_crash_soon_after_a_graceful_restart_may_take_unflushed_blocks(seed):
+    crash = HEAL + 4 + seed / 2  # within the timeout of the graceful stop
+
+    def facts(t, node):
+        height = int(2 * t) - (8 + 2 if t > crash + 1 else 0)
+        return {"height": height, "state": [height, "s"], "proposer": "n1"}
+
+    result = verdict_of(facts, step="restart-all", second_crash=(crash, crash + 1), until=HEAL + 45)
+    assert "keeps_chain" not in failed(result)
