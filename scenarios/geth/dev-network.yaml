@@ -1,7 +1,7 @@
 # One developer node of go-ethereum, for the standard gate. Name the two programs with --param old=PROGRAM --param new=PROGRAM.
 driver: local
 observe: {use: geth, without: [finalized]}  # it only marks every 32nd block as final, which each recovery would await
-workload: {send: {use: evm, key: {file: keys/g1}}, rate: 10/s}
+workload: {send: {use: evm, key: {file: keys/g1}}, rate: 10/s, find: {behind: 5}}  # a crash takes the last blocks
 # Without peers, only an archive node keeps its blocks in a crash.
 nodes:
   names: g
