@@ -13,3 +13,5 @@ nodes:
     new:
       run: [$new, --dev, --dev.period, 1, --gcmode, archive, --datadir, $data, --password, keys/password, --http, --ipcdisable, --nodiscover, --port, 0]
   ready: {port: 8545}
+waive:
+  - {check: nothing_lost, steps: [stall-all, outage], reason: "geth does not sync its blocks to disk, and has no peer to fetch them from"}
