@@ -25,7 +25,7 @@ from runner.campaigns.trials.trial_records import TRIALS
 from runner.input_files import read_bytes
 from runner.records.checks import STANDARD
 from runner.records.run_directory import RunDirectory
-from runner.records.verdict import Verdict
+from runner.records.verdict import FaultVerdict, Interval, Verdict
 from runner.redaction.placeholders import PLACEHOLDER
 from runner.scenario.model import Scenario
 
@@ -98,7 +98,7 @@ def _further_waivers(trial: _Run, repeat: _Run, earlier: Sequence[Entry]) -> lis
 
 def _failures(verdict: Verdict) -> Iterator[_Failure]:
     faults = sorted(
-        (one.started_s, inf if one.ended_s is None else one.ended_s, fault.name.partition(".")[0])
+        (one.started_s, _end_of(fault, one), fault.name.partition(".")[0])
         for fault in verdict.faults
         for one in fault.intervals
         if one.started_s is not None
@@ -119,6 +119,12 @@ def _failures(verdict: Verdict) -> Iterator[_Failure]:
             yield _Failure(cause.condition, step, cause.fact, cause.nodes, cause.output, possible)
     for stop in (one for one in verdict.stops if one.overdue):
         yield _Failure("graceful_stop", step_at(stop.at_s), nodes=(stop.node,))
+
+
+def _end_of(fault: FaultVerdict, interval: Interval) -> float:
+    """A lasting upgrade harms nothing once it is installed, and a waiver for it would cover every trial."""
+    end = interval.effective_s if fault.kind == "upgrade" and fault.permanent else interval.ended_s
+    return inf if end is None else end
 
 
 def _proposals(failure: _Failure, scenario: Scenario) -> Iterator[Entry]:
