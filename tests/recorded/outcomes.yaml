@@ -100,6 +100,8 @@
   [{verdict: inconclusive, unknown: [full recovery (migration), no lost write, no duplicate write], gaps: [expectation]}]
 "recorded/runs::geth-amsterdam":
   [{verdict: held}]
+"recorded/runs::geth-interrupted-confirmations":
+  [{verdict: held}]
 "recorded/runs::geth-power-loss":
   [{verdict: violated, violated: [no lost write]}]
 "recorded/runs::neo-go-blackout":

@@ -13,10 +13,9 @@ from runner.evidence.findings.share import names
 from runner.evidence.observed.visibility import RESOLUTION_S
 from runner.predicates.chain.chain_comparison import Disagreement
 from runner.predicates.chain.chain_safety import Agree
-from runner.predicates.chain.progress import Progress
 from runner.predicates.processes.up import Up
 from runner.predicates.service.request_baseline import MIN_NODE_REQUESTS
-from runner.predicates.service.serves import Serves, evaluation_time, recent_spans
+from runner.predicates.service.serves import USUAL_TAIL, Serves, evaluation_time, recent_spans
 from runner.predicates.service.service_start import failed_after_serving, failures
 from runner.predicates.service.workload import MIN_REQUESTS, recent_s
 from runner.predicates.service.workload_coverage import unacknowledged_remedy
@@ -92,9 +91,9 @@ class EachServes(Serves):
         if view.phase != "before" or not recipients:
             return super().examine_load(load, view)
         now = evaluation_time(load, recipients, view)
-        # The first fault may hit every request that still waits for its block, so look back beyond those.
-        block_s = Progress(fact="height").rise_interval_s(view.memory, view.units) if load.confirms else 0.0
-        start = max(load.started_at, now - _examined_s(load, recipients) - min(load.timeout, 2 * block_s))
+        start = max(
+            load.started_at, now - _examined_s(load, recipients) - _in_flight_s(load, recipients, now)
+        )
         recent = {node: tally([(load.streams[node], start, now)]) for node in recipients}
         due = [requests.due for requests in recent.values()]
         if sum(due) < MIN_REQUESTS or min(due) < MIN_NODE_REQUESTS:
@@ -132,6 +131,15 @@ class EachServes(Serves):
 
     def _steady_s(self, load: WorkloadHistory, recipients: list[str], view: View) -> float:
         return max(view.lately_s, _examined_s(load, recipients))
+
+
+def _in_flight_s(load: WorkloadHistory, recipients: list[str], now: float) -> float:
+    """Return how long a write waits for its confirmation. The first fault may fail all that still wait."""
+    if not load.confirms:
+        return 0.0
+    since = max(load.started_at, now - 2 * load.timeout)
+    usual_ms = tally([(load.streams[node], since, now) for node in recipients]).quantile_ms(USUAL_TAIL)
+    return min(load.timeout, (usual_ms or 0.0) / 1000)
 
 
 def _examined_s(load: WorkloadHistory, recipients: list[str]) -> float:
