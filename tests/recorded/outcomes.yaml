@@ -104,6 +104,8 @@
   [{verdict: held}]
 "recorded/runs::geth-power-loss":
   [{verdict: violated, violated: [no lost write]}]
+"recorded/runs::geth-rollback-of-a-transaction-type":
+  [{verdict: held}]
 "recorded/runs::neo-go-blackout":
   [{verdict: violated, violated: [no conflict, no rollback], unknown: [full recovery (blackout)]}]
 "recorded/runs::network-hangs-after-the-heal":

@@ -92,8 +92,33 @@ class SameExecution(Predicate):
         return {
             node: (Observed.PENDING, text)
             for node in working
-            if (text := next(_owed(executions, node, since if since < inf else -inf), ""))
+            if (text := next(self._owed(executions, node, since if since < inf else -inf), ""))
         }
+
+    def _owed(self, executions: Executions, node: str, since: float) -> Iterator[str]:
+        version, new_kinds = executions.version_of(node, inf, inf), self._new_kinds(executions, node)
+        for series, own in executions.at(node):
+            if not series.is_receipt and (own[-1].since < since or executions.version(own[-1]) != version):
+                yield f"has not called the contract since the last fault{_error(executions, 'eth_call')}"
+            elif (
+                series.is_receipt and executions.version(own[0]) != version and series.suite not in new_kinds
+            ):
+                needed = 1 if len(executions.variants[series]) == 1 else 2
+                if len({one.height for one in own[-8:] if executions.version(one) == version}) < needed:
+                    error = _error(executions, series.suite)
+                    yield f"has no receipt for '{series.suite}' since its upgrade{error}"
+
+    def _new_kinds(self, executions: Executions, node: str) -> list[str]:
+        """Return the transactions that a rolled-back node rejects, and that its first version never ran."""
+        first = ("", self.versions.get(node, ""))
+        if executions.version_of(node, inf, inf) not in first:
+            return []
+        return [
+            series.suite
+            for series, own in executions.at(node)
+            if series.is_receipt and series.suite in executions.errors
+            if not any(executions.version(one) in first for one in own)
+        ]
 
     def omissions(self, view: View) -> Iterator[NotChecked]:
         """Say what the chain lacks, what never ran, and which changes count as intended."""
@@ -111,6 +136,8 @@ class SameExecution(Predicate):
         lacking = sorted({name for one in results for name in one} - supported)
         lacking += (f"the {suite}" for suite in unrun if suite in errors)
         reasons = [f"the chain does not support {', '.join(lacking)}"] if lacking else []
+        if new := sorted({suite for node in view.running() for suite in self._new_kinds(executions, node)}):
+            reasons.append(f"the previous version does not support the {', the '.join(new)}")
         if failed := _always_failed(executions):
             reasons.append(f"{', '.join(failed)} failed or ran out of gas under this chain's rules")
         if unseen := [suite for suite in unrun if suite not in errors]:
@@ -138,18 +165,6 @@ def _is_planned(one: Difference, executions: Executions, view: View) -> bool:
     """A version that takes over at a planned halt never executes the blocks of the previous one."""
     is_halted = not view.memory.processes.halts.spans.keys().isdisjoint((one.first.node, one.second.node))
     return is_halted and executions.version(one.first) != executions.version(one.second)
-
-
-def _owed(executions: Executions, node: str, since: float) -> Iterator[str]:
-    version = executions.version_of(node, inf, inf)
-    for series, own in executions.at(node):
-        if not series.is_receipt and (own[-1].since < since or executions.version(own[-1]) != version):
-            yield f"has not called the contract since the last fault{_error(executions, 'eth_call')}"
-        elif series.is_receipt and executions.version(own[0]) != version:
-            needed = 1 if len(executions.variants[series]) == 1 else 2
-            if len({one.height for one in own[-8:] if executions.version(one) == version}) < needed:
-                error = _error(executions, series.suite)
-                yield f"has no receipt for '{series.suite}' since its upgrade{error}"
 
 
 def _uncompared(executions: Executions, view: View) -> str:
