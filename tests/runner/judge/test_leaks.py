@@ -161,9 +161,8 @@ def test_a_stage_is_timed_like_the_recovery_itself():
     world = World(NODES, lambda t, node: chain(t, "x") if node == "n1" and 14 < t < 20 else chain(t))
     journal = Journal(world, 40).split(8, 10, SIDES).split(12, 13, SIDES, "later")
     found = result(journal, {"agree": "head"}, within="15s", hold="8s")
-    assert (
-        found.stages["heads_s"] == found.recovery_s == pytest.approx(0.5, abs=0.1)
-    )  # before the later split
+    # The recovery is dated before the later split.
+    assert found.stages["heads_s"] == found.recovery_s == pytest.approx(0.5, abs=0.1)
 
 
 @pytest.mark.parametrize(("later", "verdict"), [([(10, 99)], "violated"), ([(11, 13), (14, 16)], "held")])
