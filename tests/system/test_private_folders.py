@@ -52,4 +52,4 @@ def test_only_the_caller_of_sudo_and_the_node_can_read_its_key(command, run):
         assert can_read(CALLER, key) if command == "run" else not key.exists()  # a gate removes held data
         assert key.parents[2].stat().st_mode & 0o077 == 0, "it stays private if it is moved"
         (folder,) = (project / "runs").iterdir()
-        subprocess.run(["find", folder, "-mindepth", "1", "-delete"], user=CALLER, check=True)
+        subprocess.run(["find", folder, "-mindepth", "1", "-delete"], user=CALLER, cwd=project, check=True)
