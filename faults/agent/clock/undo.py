@@ -12,6 +12,7 @@ import json
 import os
 import select
 import signal
+import time
 import traceback
 from collections.abc import Mapping
 from typing import Any
@@ -22,6 +23,8 @@ from faults.agent.clock.ptrace_stops import status_field
 from faults.agent.clock.vdso_patch import Target
 
 _ROUNDS = 5
+_DETACH_S = 0.4
+"""The wait for a dying tracer, whose socket closes before the kernel detaches its processes."""
 _TIMEOUT_S = 15.0
 
 
@@ -80,11 +83,14 @@ def _restore(result_fd: int, record: Mapping[str, Any]) -> None:
             for pid, tracer_pid in tracer_by_pid.items()
             if tracer_pid and tracer_pid == record["tracer"]
         ]
-        if not untraced:
+        if untraced:
+            # Setting no skew (``line=None``) restores the real clock.
+            reply = service.set(str(record["node"]), int(record["inode"]), line=None, pids=untraced)
+            problems += reply["problems"]
+        elif problems:
+            time.sleep(_DETACH_S)
+        else:
             break
-        # Setting no skew (``line=None``) restores the real clock.
-        reply = service.set(str(record["node"]), int(record["inode"]), line=None, pids=untraced)
-        problems += reply["problems"]
     service.end()
     os.write(result_fd, json.dumps(problems).encode())
 

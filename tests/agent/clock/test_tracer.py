@@ -17,6 +17,7 @@ from faults.agent.clock.errors import Refusal
 from faults.agent.clock.skew_parameters import Line
 from faults.agent.clock.tracer import TracerService
 from faults.agent.clock.tracer_client import TracerClient
+from faults.agent.clock.undo import undo
 from faults.agent.clock.vdso_patch import Target, patch_plan
 from faults.agent.kernel.syscalls import setns
 from tests.builders.clock_lab import (
@@ -484,6 +485,16 @@ def test_new_tracer_restores_the_clock_after_the_previous_one_is_killed(folder: 
         assert untouched(node.pid)
     finally:
         second.close()
+
+
+def test_undo_waits_for_a_dying_tracer_to_let_go_of_its_processes(folder: Path, run) -> None:
+    """The kernel closes a killed tracer's socket, which reports its end, before it detaches the tracer."""
+    node, tracer = run(compiled(folder, "shows")), TracerClient()
+    tracer.set("a", node.inode, {"offset_ns": HOUR})
+    with subprocess.Popen(["sh", "-c", f"sleep 0.5; kill -KILL {tracer.pid}"]):
+        problem = undo({"node": "a", "inode": node.inode, "tracer": tracer.pid})
+    tracer.close()
+    assert (problem, untouched(node.pid)) == (None, True)
 
 
 @pytest.mark.parametrize("jumps", [0, 1, 2])
