@@ -309,7 +309,14 @@ def _expected_reordering(link: LinkCondition, packet_interval_s: float) -> tuple
     reordered_or_lost = link.reorder + link.loss * (1 - link.reorder)
     invisible_fraction = reordered_or_lost ** max(1, packets_in_flight)
     visibility = (1 - invisible_fraction) * (BURST_VISIBILITY if link.delay_s < BURST_S else 1)
-    return link.reorder * visibility, (1.0 if jitter_reorders else link.reorder)
+    either_copy = link.reorder * (1 + _arriving_twice(link) * (1 - link.reorder))
+    return link.reorder * visibility, (1.0 if jitter_reorders else either_copy)
+
+
+def _arriving_twice(link: LinkCondition) -> float:
+    """Return the share of the delivered packets that have two copies, each with its own delay."""
+    twice, lost = link.duplicate * (1 - link.loss), (1 - link.duplicate) * link.loss
+    return twice / (1 - lost) if twice else 0.0
 
 
 def _compare_probability(parameter: str, case: MeasuredPair, level: float) -> Match:
@@ -346,8 +353,11 @@ def quantile(c: LinkCondition, q: float) -> float:
     """Return the delay, in seconds, below which the fraction ``q`` of packets stay under the condition ``c``.
 
     Reordered packets skip the delay, so they are the fastest fraction. The delays of the others are spread
-    evenly from ``delay - jitter`` to ``delay + jitter``.
+    evenly from ``delay - jitter`` to ``delay + jitter``. Only a packet's faster copy is measured.
     """
+    # Find the quantile x of a single copy: q = (1 - twice) x + twice (1 - (1 - x)²).
+    twice = _arriving_twice(c)
+    q = 2 * q / (1 + twice + ((1 + twice) ** 2 - 4 * twice * q) ** 0.5)
     if q < c.reorder:
         return 0.0
     shortest_delay_s, delay_range_s = c.delay_s - c.jitter_s, 2 * c.jitter_s

@@ -1,9 +1,14 @@
 """Verification of link faults from packet statistics: confirmed, disproved, inconclusive and healed."""
 
+from random import Random
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from faults.agent.conditions.links.impairments import Impairment
+from faults.agent.conditions.links.packet_model import PacketModel
+from faults.agent.monitor.probes.flow_stats import Flow, packet
 from runner.judge.judge import judge
 from runner.verification.binomial import confidence_interval
 from runner.verification.link_faults import OUT_OF_REACH
@@ -257,6 +262,29 @@ def test_duplication_corruption_and_reordering_are_verified_by_packet_counts():
     assert (found.effective, found.healed) == (True, True)
     for part in ("duplicated", "corrupted", "reordered"):
         assert fault(shaped({**good, part: 0}, figures(), **condition))[0].effective is False
+
+
+@pytest.mark.parametrize(
+    "condition",
+    [
+        {"reorder": 0.2, "duplicate": 0.15},
+        {"reorder": 0.2, "duplicate": 0.9, "loss": 0.3},
+        {"reorder": 0.35, "duplicate": 1.0},
+        {"jitter_s": 0.08, "duplicate": 0.8},
+    ],
+)
+def test_a_duplicate_that_overtakes_its_original_does_not_disprove_the_other_impairments(condition):
+    model, flow = PacketModel(Impairment(delay_s=0.1, **condition), Random(1).random), Flow(0, "n1", "n3")
+    flow.sent, head = 8000, b"head"
+    sent_at = [number / 4000 for number in range(flow.sent)]
+    arrivals = [
+        (model.due(t, b"", 0), number) for number, t in enumerate(sent_at) for _ in range(model.copies())
+    ]
+    for at, number in sorted(arrivals):
+        flow.record_arrival(packet(head, 64), head, number, sent_at[number], at)
+    found, _ = fault(shaped(flow.statistics(()), figures(), delay_s=0.1, **condition))
+    assert [one.what for one in found.evidence if one.agrees is False] == []
+    assert any(one.agrees for one in found.evidence if one.what.startswith(("reordering", "jitter")))
 
 
 def test_reordering_is_unverified_if_packets_are_too_far_apart():
