@@ -256,9 +256,10 @@ class Triggers:
         """
         finding = self._watch.evaluate(condition, since=opens_s)
         if finding.answer is Answer.HELD:
+            met_at = self._clock.now()  # planning can outlast the step's lead time
             new_plan, unmet = self._selection.start(plan, step, opens_s, now)
             if new_plan is not plan:
-                emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=True)
+                emit(self._write, TriggerEvent, t=met_at, step=step.name, when=finding.reason, met=True)
             return new_plan, unmet
         if now > wait_deadline(step.within, plan.scenario.network.units, opens_s):
             emit(self._write, TriggerEvent, step=step.name, when=finding.reason, met=False)
