@@ -29,8 +29,6 @@ LEVELS = {
 """The same, with the measure of its growth."""
 PERIODS_FLOOR = {"log": 0.5}
 """The excess that a change of the host's load commonly causes, because slow nodes log warnings."""
-LONE_GROWTH_NOISE = 2.0
-"""A lone node has no neighbours to show the noise. Its warm-up varies by this multiple of itself."""
 LEADER = "leader"
 _UNSEEN = "Seatrial cannot measure it at these nodes"
 _NO_HALVES = "no trial ran both versions side by side"
@@ -126,10 +124,7 @@ def _levels(trial: ComparedTrial, readings: Readings, pair: Pair, *, has_leaks: 
         if has_leaks:
             minutes = (pair.candidate.slices[-1][0] - pair.candidate.slices[0][0]) / 60
             floor = MEASURES[leak].floor / min(1.0, minutes)  # at least the growth of a whole minute
-            figure = pair.figure(leak, partial(growth, fact, scale), _UNSEEN, floor)
-            if isinstance(figure, Figure) and trial.design == "periods":
-                figure = replace(figure, floor=max(figure.floor, LONE_GROWTH_NOISE * max(figure.previous)))
-            yield figure
+            yield pair.figure(leak, partial(growth, fact, scale), _UNSEEN, floor)
         else:
             yield Examined(leak, pair.of, problem=_NO_HALVES)
 

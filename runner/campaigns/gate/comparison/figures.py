@@ -13,6 +13,8 @@ from runner.records.comparison import FACTOR, MEASURES, Comparison, Design, Figu
 
 WARM_UP_SHARE = 0.25
 """A leak must exceed the previous version's own growth by this fraction."""
+LONE_WARM_UP_SHARE = 2.0
+"""The same for a lone node, which has no neighbours to show how much a warm-up varies."""
 TOO_NOISY = 3.0
 """A measure counts as not compared if noise would have hidden this ratio, and this many times its floor."""
 
@@ -52,7 +54,7 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
     text = _text(status, shown, previous, candidate, measure)
     if status == "same" and _is_too_noisy(shown[0], measure):
         status = "not compared"
-        floor = min(one.figure.floor for one in shown)
+        floor = min(_least_leak(one) if measure.kind == "leak" else one.figure.floor for one in shown)
         change = "a loss" if measure.is_capacity else "an excess"
         text = f"too noisy to show {change} under {_number(floor)} {measure.unit}"
     bounds = [round(bound, 3) for one in shown for bound in _bounds(one, measure, has_ratio=has_ratio)]
@@ -92,12 +94,18 @@ def vote(reading: Reading) -> Vote:
     measure = MEASURES[figure.measure]
     if measure.is_capacity:
         previous, candidate = candidate, previous
-    needed = (WARM_UP_SHARE if measure.kind == "leak" else FACTOR - 1) * previous
-    if candidate - previous < max(figure.floor, needed):
+    needed = _least_leak(reading) if measure.kind == "leak" else max(figure.floor, (FACTOR - 1) * previous)
+    if candidate - previous < needed:
         return "no"
     # The previous version's nodes show the noise. In periods, the same nodes run both versions.
     overlaps = reading.design == "halves" and _middle(figure.candidate)[0] <= _middle(figure.previous)[1]
     return "doubtful" if figure.doubt or overlaps else "yes"
+
+
+def _least_leak(reading: Reading) -> float:
+    """Return the smallest excess of growth that a warm-up does not explain."""
+    share = WARM_UP_SHARE if reading.design == "halves" else LONE_WARM_UP_SHARE
+    return max(reading.figure.floor, share * reading.medians[0])
 
 
 def _middle(values: Sequence[float]) -> tuple[float, float]:
@@ -122,6 +130,9 @@ def _bounds(reading: Reading, measure: Measure, *, has_ratio: bool) -> tuple[flo
 
 
 def _is_too_noisy(reading: Reading, measure: Measure) -> bool:
+    if measure.kind == "leak":  # only a lone node's allowance excuses this growth
+        previous, candidate = reading.medians
+        return candidate - previous >= max(reading.figure.floor, WARM_UP_SHARE * previous)
     if measure.is_capacity:
         return reading.medians[0] > TOO_NOISY * (reading.medians[0] - reading.figure.floor + measure.floor)
     hidden = reading.medians[0] + reading.figure.floor

@@ -123,12 +123,12 @@ def test_single_node_shows_a_leak_in_periods():
     assert raised(trial, trial)["memory_leak", ""].status == "different"
 
 
-@pytest.mark.parametrize(("growth", "is_leak"), [(55, False), (80, True)])
-def test_single_node_that_warms_up_must_triple_its_growth(growth, is_leak):
+@pytest.mark.parametrize(("growth", "status"), [(26, "same"), (55, "not compared"), (80, "different")])
+def test_single_node_that_warms_up_must_triple_its_growth(growth, status):
     """Two starts of the same geth grew by 24 and 55 MB a minute."""
     previous, candidate = (Release(memory_mb=lambda age, mb=mb: 50 + age * mb / 60) for mb in (24, growth))
     trial = Trial("periods", candidate, previous=previous, count=1, leader=lambda t: "n1")
-    assert (("memory_leak", "") in raised(trial, trial)) == is_leak
+    assert [one.status for one in pooled(trial, trial) if one.measure == "memory_leak"] == [status]
 
 
 def test_previous_release_is_named_by_its_reported_version():
