@@ -399,6 +399,8 @@ class WorkloadHistory:
     """The cached inclusion counts, by latency limit in seconds."""
     baselines: dict[tuple[object, ...], Baseline] = field(default_factory=dict)
     """The cached baselines, keyed by the destination nodes and the baseline's end time."""
+    pauses_s: dict[float, float] = field(default_factory=dict, kw_only=True)
+    """The cached typical pause between acknowledgements, keyed by the end of the period before the faults."""
     register: RegisterHistory | None = None
     """The operations, if this is a register workload."""
     executions: Executions = field(default_factory=Executions, kw_only=True)

@@ -8,7 +8,10 @@ continues until the quorum has worked or its time is up.
 
 from __future__ import annotations
 
+from functools import cached_property
+from itertools import pairwise
 from math import ceil, inf
+from statistics import median_low
 
 from faults.fields import Targets
 from runner.evidence.decision import duties, layer_split, time_alignment
@@ -20,7 +23,7 @@ from runner.evidence.findings.spans import Spans
 from runner.evidence.observed.block_interval import INTERVALS
 from runner.evidence.observed.quorum_period import QuorumPeriod
 from runner.predicates.chain.progress import rise
-from runner.predicates.service.serves import SILENT_S, evaluation_time
+from runner.predicates.service.serves import MAX_BASELINE_S, SILENT_S, evaluation_time
 from runner.predicates.service.workload_coverage import CHECK_AGENT, sending_remedy, unacknowledged_remedy
 from runner.records.cause import Cause
 from runner.workload.history import SLOT_S, WorkloadHistory, tally
@@ -39,10 +42,20 @@ class Acknowledgements:
 
     def __init__(self, load: WorkloadHistory, view: View) -> None:
         self._load, self._view = load, view
-        self.begins, self.usual_s = load.started_at, load.every
+        self.begins = load.started_at
         self.summary = f"{load.name} was served"
         self.symptom = f"{load.name} had no {'acknowledged write' if load.register else 'acknowledgement'}"
         self.causes: tuple[Cause, ...] = (Cause(workload=load.name),)
+
+    @cached_property
+    def usual_s(self) -> float:
+        """The longest normal time between acknowledgements, which may come in one batch for each block."""
+        load, view = self._load, self._view
+        end = min(view.memory.loads.fault_free[1], view.now.t)
+        if end not in load.pauses_s:
+            load.pauses_s = {end: _typical_pause_s(load, end - MAX_BASELINE_S, end)}
+        pause_s = load.pauses_s[end]
+        return load.every + (pause_s if pause_s > load.every + IN_FLIGHT_S else 0.0)
 
     def _recipients(self, period: QuorumPeriod) -> list[str]:
         return [node for node in (*period.connected, *period.helpers) if node in self._load.streams]
@@ -93,6 +106,15 @@ class Acknowledgements:
         if (sent := requests.due - requests.missed) < max(MIN_FAILURES, requests.missed):
             return Gap(f"only {sent} were sent and recorded", sending_remedy(load))
         return None
+
+
+def _typical_pause_s(load: WorkloadHistory, start: float, end: float) -> float:
+    """Return the length of the gap between acknowledgements in which the median moment of a period lies."""
+    first, stop = (max(0, ceil((t - load.started_at) / SLOT_S)) for t in (start, end))
+    served = (enumerate(stream.served[first:stop]) for stream in load.streams.values())
+    slots = sorted({slot for own in served for slot, is_served in own if is_served})
+    gaps = [later - earlier for earlier, later in pairwise(slots)]
+    return SLOT_S * median_low([gap for gap in gaps for _ in range(gap)] or [0])
 
 
 class NewValues:

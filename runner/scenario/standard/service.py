@@ -83,7 +83,8 @@ def available(scenario: Scenario) -> Iterator[Condition]:
 
     ### Open outages
 
-    An outage may still be open when its fault is due to end:
+    A usual pause between blocks, or between batches of acknowledgements, is no outage. A longer one may still
+    be open when its fault is due to end:
 
     - If the fault's ``for`` is in failovers, the fault continues until the quorum works again, or the outage
       has passed the limit.

@@ -1,5 +1,7 @@
 """A timeline alone refuses each kind of damage, and a waiver removes only what it names."""
 
+from math import ceil, inf
+
 import pytest
 
 from runner.judge.judge import index_of, judge
@@ -199,6 +201,31 @@ def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_fr
     journal.add("load_control", 2.0, load="payments", request="send")
     results = judge(load(document).scenario, journal.events()).expectations
     assert [one.verdict for one in results if one.name.startswith("full recovery")] == [outcome]
+
+
+@pytest.mark.parametrize(
+    ("block_s", "halts_at", "result"),
+    [(12, inf, "held"), (12, 85, "open_outage"), (0.5, inf, "held"), (0.5, 100, "open_outage")],
+)
+def test_the_wait_for_the_next_block_of_acknowledgements_is_no_outage(block_s, halts_at, result):
+    """go-spacemesh confirms all payments of a layer at once, every 12 s."""
+
+    def answer(node, due):
+        confirmed = ceil(due / block_s + 0.2) * block_s  # a late payment misses the next block
+        return ("refused", "halted") if halts_at < confirmed < 120 else ("ok", 1000 * (confirmed - due))
+
+    document = {
+        "seatrial": 2,
+        "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}},
+        "workload": {"name": "payments", "send": "transactions", "rate": "4/s"},
+        "recovery": "180s",
+        "timeline": [{"for": "45s", "isolate": "n4", "name": "split"}],
+    }
+    journal = Journal(World(NODES, lambda t, node: chain(t)), 160.0, zero=60.0)
+    Load(NODES, 160.0, at=1.0, rate=4, timeout=60.0, answer=answer).write(journal)
+    verdict = judge(load(document).scenario, journal.split(61, 106, [NODES[:3], ["n4"]]).events())
+    results = [one.verdict for one in verdict.expectations if one.name == "quorum available"]
+    assert results + [one.cause for one in verdict.not_checked if one.check == "available"] == [result]
 
 
 @pytest.mark.parametrize(("copies", "kinds"), [(0, ["lost_write"]), (1, []), (2, ["duplicate_write"])])
