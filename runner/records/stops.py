@@ -27,8 +27,8 @@ class StopVerdict:
     log_line: str = ""
     """The panic that the node logged."""
     overdue: bool = False
-    """Whether it was forced at the timeout of its group, container or pod, and no host stall explains that;
-    only written if true.
+    """Whether it was forced, and no host stall explains that; only written if true. The default timeout of a
+    process counts only if the node's first version stopped in half of it.
     """
     version: str = ""
     """The version that had to be forced; only written if it has a name."""

@@ -25,6 +25,8 @@ from runner.state.index import JournalIndex
 FINAL = "finalized"
 STALLED_SHARE = 0.25
 """A host stall that takes this fraction of a stop timeout may be why the node missed it."""
+AMPLE_SHARE = 0.5
+"""A later version must meet a default stop timeout of which the first one used at most this fraction."""
 
 
 def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
@@ -81,7 +83,20 @@ def _is_overdue(stop: Stop, group: Group, network: Network, index: JournalIndex,
     if stop in index.accepted_stops:
         return False
     is_declared = group.stop_s() is not None or network.driver in ("docker", "kubernetes")
-    return is_declared and stalls.lost_s(stop.began, stop.end) < STALLED_SHARE * stop.timeout_s
+    is_owed = is_declared or _previous_stopped_quickly(stop, group, index)
+    return is_owed and stalls.lost_s(stop.began, stop.end) < STALLED_SHARE * stop.timeout_s
+
+
+def _previous_stopped_quickly(stop: Stop, group: Group, index: JournalIndex) -> bool:
+    """Return whether the node's first version showed that the default timeout is ample for this program."""
+
+    def is_first_version(one: Stop) -> bool:
+        return declared_version(index, group, one.node, one.process_started) == (group.version or "")
+
+    earlier = [one for one in index.honest_stops if one.node == stop.node and is_first_version(one)]
+    return bool(earlier) and all(
+        one.outcome == "clean" and one.end - one.began <= AMPLE_SHARE * stop.timeout_s for one in earlier
+    )
 
 
 def _crashes(index: JournalIndex) -> Iterator[Incident]:

@@ -124,6 +124,23 @@ def test_a_forced_stop_is_overdue_if_its_timeout_was_declared_and_the_host_ran(t
 
 
 @pytest.mark.parametrize(
+    ("previous_s", "version", "overdue"), [(2, "v2", True), (7, "v2", False), (2, "v1", False)]
+)
+def test_the_default_stop_timeout_binds_a_version_whose_predecessor_stopped_quickly(
+    previous_s, version, overdue
+):
+    """Pactus stops in 2 s. A build that deadlocked on SIGTERM got only 'cannot tell'."""
+    journal = Journal(World(NODES), 45.0).model(11.0, {"versions": {"n1": version}})
+    journal.add("started", 1.0, node="n1", pid=8).add("started", 20.0, node="n1", pid=9, why="upgrade")
+    for began, took_s, code in ((11.0, previous_s, 0), (30.0, 10, -9)):
+        journal.add("stopping", began, node="n1", signal="term", timeout_s=10.0)
+        journal.add("stopped", began + took_s, node="n1", code=code, forced=bool(code), took_s=took_s)
+    nodes = {"count": 3, "run": ["node"], "version": "v1", "versions": {"v2": {"run": ["node2"]}}}
+    stops = judged(journal, {"height": "height"}, nodes=nodes).stops
+    assert [(stop.outcome, stop.overdue) for stop in stops] == [("clean", False), ("forced", overdue)]
+
+
+@pytest.mark.parametrize(
     ("scope", "is_accepted"),
     [
         ({"steps": "crash"}, True),
