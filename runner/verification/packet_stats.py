@@ -24,6 +24,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from math import sqrt
 from typing import Any
 
 from faults.model import LinkCondition
@@ -357,7 +358,7 @@ def quantile(c: LinkCondition, q: float) -> float:
     """
     # Find the quantile x of a single copy: q = (1 - twice) x + twice (1 - (1 - x)²).
     twice = _arriving_twice(c)
-    q = 2 * q / (1 + twice + ((1 + twice) ** 2 - 4 * twice * q) ** 0.5)
+    q = 2 * q / (1 + twice + sqrt((1 + twice) ** 2 - 4 * twice * q))
     if q < c.reorder:
         return 0.0
     shortest_delay_s, delay_range_s = c.delay_s - c.jitter_s, 2 * c.jitter_s
