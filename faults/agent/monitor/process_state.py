@@ -40,6 +40,7 @@ class _CachedStat(NamedTuple):
 
 
 _cached_stats: dict[str, _CachedStat] = {}
+os.register_at_fork(after_in_child=_cached_stats.clear)  # a child closes the inherited descriptors
 _listed_processes: dict[str, dict[int, int]] = {}
 """Node in a shared namespace → PID → start time of its living processes."""
 
