@@ -37,6 +37,7 @@ def pool_figures(readings: Sequence[Reading], trials: Mapping[Design, int]) -> C
     name, of = readings[0].figure.measure, readings[0].figure.of
     measure = MEASURES[name]
     readings = _best_of_all(readings) if measure.is_erratic else readings
+    readings = _without_starved(readings) if measure.is_capacity else readings
     votes: dict[Design, list[Vote]] = {}
     for reading in readings:
         votes.setdefault(reading.design, []).append(vote(reading))
@@ -86,6 +87,12 @@ def _best_of_all(readings: Sequence[Reading]) -> list[Reading]:
     doubt = "the previous version was sometimes as slow" if overlaps else ""
     best = partial(replace, previous=(min(previous),), candidate=(candidate,))
     return [one._replace(figure=best(one.figure, doubt=doubt or one.figure.doubt)) for one in readings]
+
+
+def _without_starved(readings: Sequence[Reading]) -> list[Reading]:
+    """Drop the trials that saw no loss while the host held the previous version far below its best."""
+    best = max(one.medians[0] for one in readings)
+    return [one for one in readings if vote(one) != "no" or FACTOR * one.medians[0] >= best]
 
 
 def vote(reading: Reading) -> Vote:

@@ -55,6 +55,24 @@ def test_busier_host_casts_doubt_on_the_loss_that_it_explains(rate, status):
     assert found["peak_writes"].status == status
 
 
+@pytest.mark.parametrize(
+    ("repeats", "status"),
+    [
+        ([(19.7, 15.0, 9.7), (23.1, 16.5, 9.9)], "suspected"),
+        ([(36.0, 35.0, 14.0), (27.0, 30.0, 11.0)], "same"),
+    ],
+)
+def test_starved_repeats_do_not_refute_a_loss(repeats, status):
+    """The starved figures are those of a Pactus build with a small pool, on a saturated host."""
+    figures = [
+        Figure("peak_writes", "", (old,), (new,), floor) for old, new, floor in [(38.0, 12.1, 19.9), *repeats]
+    ]
+    (found,) = pool(
+        [(str(n), TrialComparison("rate", "1.0", "1.1", (one,))) for n, one in enumerate(figures)]
+    )
+    assert found.status == status
+
+
 def test_more_writes_may_take_the_cpu_of_the_reads():
     before = [peak(1000), peak(1000, load="")]
     assert compared("rate", before, before, [peak(1800), peak(500, load="")])["peak_reads"].status == "same"
