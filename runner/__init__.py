@@ -6,7 +6,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:  # importing typing would delay ``seatrial inject``
     from typing import Any
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 
 def discover(discover_system: bool = True) -> dict[str, Any]:
