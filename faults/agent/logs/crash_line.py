@@ -25,6 +25,9 @@ PANIC = re.compile(
 )
 """The reports that an orderly shutdown never prints, unlike an error that ends it."""
 _ERROR = re.compile(r"\b(?:err(?:or)?|eror|fail(?:ed|ure)|cannot|can't|could not|unable)\b", re.IGNORECASE)
+_TRACEBACK = "Traceback (most recent call last):\n"
+_FRAMES_AND_ERROR = re.compile(r"(?: .*\n)+(?!KeyboardInterrupt|[\w.]*CancelledError)(\S.*)")
+"""Those two exceptions are how many programs stop."""
 _LAST_LINES = 5
 _TAIL_BYTES = 1 << 18
 """Leaves room for the stack traces that follow a panic."""
@@ -59,6 +62,14 @@ def panic_line(path: str, start: int) -> str:
         ],
         PANIC,
     )
+
+
+def final_exception_line(path: str, start: int) -> str:
+    """Return the exception of a Python traceback with which a log ends after byte ``start``, or ""."""
+    text = "\n".join(line.rstrip() for line in _decoded(_since(path, start, _TAIL_BYTES).split(b"\n")))
+    _, is_found, rest = text.rstrip().rpartition(_TRACEBACK)
+    match = _FRAMES_AND_ERROR.fullmatch(rest) if is_found else None
+    return excerpt(match[1], _MAX_CHARS) if match else ""
 
 
 def dead_thread_line(path: str, start: int) -> str:

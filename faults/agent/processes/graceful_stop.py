@@ -21,7 +21,7 @@ from faults.agent.kernel import syscalls
 from faults.agent.kernel.members import Member, is_alive
 from faults.agent.kernel.signal_tasks import TerminateTask
 from faults.agent.logs import container_logs
-from faults.agent.logs.crash_line import dead_thread_line, panic_line
+from faults.agent.logs.crash_line import dead_thread_line, final_exception_line, panic_line
 from faults.agent.node_state import Emit, Node
 from faults.agent.processes import process_info
 from faults.agent.processes.process_roles import ProcessRoles
@@ -141,6 +141,8 @@ class GracefulStop:
             fields["text"] = panic if panic.startswith(dead_thread) else dead_thread
             fields["thread_died"] = bool(dead_thread)
             is_abnormal = not self._usual_codes.issuperset(self._codes.values())
+            if is_abnormal and not fields["text"] and not fields["forced"]:
+                fields["text"] = max(final_exception_line(log, self._log_sizes[log]) for log in logs)
             if may_wait and is_abnormal and not fields["text"] and not fields["forced"]:
                 self._loop.after(_LOG_DELAY_S, partial(self._report, fields, may_wait=False))
                 return

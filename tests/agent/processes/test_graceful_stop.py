@@ -75,6 +75,22 @@ def test_a_panic_is_found_before_a_long_dump(agent, tmp_path, redirection):
     assert stop(agent, tmp_path, "sh", "-c", script)["text"] == "panic: closed"
 
 
+@pytest.mark.parametrize(
+    ("handler", "text"),
+    [
+        ("{}[3]", "KeyError: 3"),
+        ("raise KeyboardInterrupt", ""),
+        ("import asyncio; raise asyncio.CancelledError", ""),
+        ("try: {}[3]\nexcept KeyError: traceback.print_exc()", ""),
+        ("try: {}[3]\nexcept KeyError: traceback.print_exc(); exit('stopped')", ""),
+    ],
+)
+def test_only_an_uncaught_exception_explains_the_exit_code(agent, tmp_path, handler, text):
+    wait = "s.pthread_sigmask(s.SIG_BLOCK, [15]); open('a.ready', 'w'); s.sigwait([15])"
+    script = f"import signal as s, traceback; {wait}\n{handler}"
+    assert stop(agent, tmp_path, sys.executable, "-c", script)["text"] == text
+
+
 @pytest.mark.parametrize(("trap", "hook_s", "forced"), [("-", 0.5, False), ("''", 0, True)])
 def test_the_timeout_begins_after_compose_hooks(agent, tmp_path, trap, hook_s, forced):
     settings = {"cwd": str(tmp_path), "runner_stops": True, "stop_hooks_s": 300, "platform_stop_s": 0.1}
