@@ -143,9 +143,9 @@ class GracefulStop:
             is_abnormal = not self._usual_codes.issuperset(self._codes.values())
             if is_abnormal and not fields["text"] and not fields["forced"]:
                 fields["text"] = max(final_exception_line(log, self._log_sizes[log]) for log in logs)
-            if may_wait and is_abnormal and not fields["text"] and not fields["forced"]:
-                self._loop.after(_LOG_DELAY_S, partial(self._report, fields, may_wait=False))
-                return
+                if may_wait and not fields["text"]:
+                    self._loop.after(_LOG_DELAY_S, partial(self._report, fields, may_wait=False))
+                    return
         if self._stderr is not None:
             os.close(self._stderr)
         self._emit("stopped", node=self._node.name, **fields)
