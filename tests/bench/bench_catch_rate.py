@@ -2,7 +2,8 @@
 
 Each gate gets only a network file. A refusal counts only if it shows the defect's symptom. A release can have
 several defects, so a gate that stops at another symptom is repeated with --all; the time is that of the first
-gate. The whole benchmark takes hours. With the same --out, it continues where it stopped.
+gate. The repeats after a refusal cannot change it, and are skipped. The whole benchmark takes hours. With the
+same --out, it continues where it stopped.
 
 ``planted`` is the built-in network with each planted bug only in the new version; ``refuses-newer`` is in the
 old one too, where it has its effect. ``real`` has the network, options and workload of each scenario in
@@ -17,7 +18,9 @@ refuses-newer, stalls-when-paused, etcd-lease-revoked, etcd-without-fsync and co
 import argparse
 import json
 import os
+import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -38,6 +41,7 @@ from tests.bench.catch_rate.cases import SCENARIOS, SETS, Case, all_cases  # noq
 
 GATES = {"current": "HEAD", "0.5.0": "7b8be64c"}
 PRODUCT = ("runner", "faults", "seatrial", "scenarios")
+REPEATS = re.compile(r"^DO NOT LAUNCH.*Ctrl-C skips this$", re.MULTILINE | re.DOTALL)
 
 
 def checkout(gate: str, out: Path) -> Path:
@@ -69,6 +73,9 @@ def run_gate(case: Case, source: Path, folder: Path, *options: str) -> dict | No
             loads.append(os.getloadavg()[0])
             with suppress(subprocess.TimeoutExpired):
                 gate.wait(5)
+            if REPEATS.search((folder / "output.txt").read_text()):
+                gate.send_signal(signal.SIGINT)
+                break
     finally:
         gate.wait()  # after Ctrl-C, it is healing
     seconds = time.monotonic() - began
