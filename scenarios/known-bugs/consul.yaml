@@ -13,3 +13,4 @@ nodes:
   ready: {port: 8500}
   stop: {clean_codes: [0, 1]}    # a server that stops without leaving the cluster exits with 1
 recovery: 20s
+skip: {resync: a wiped server gets a new ID and has no vote for ten seconds}
