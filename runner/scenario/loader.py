@@ -226,7 +226,7 @@ def _validate_plain(
 ) -> tuple[Scenario | None, Report]:
     document = replace(assembly.document, problems=list(assembly.document.problems))
     assembly = replace(assembly, document=document)
-    report = Report(document.where, found=document.problems, misplaced=nesting_hint)
+    report = Report(document.where, found=document.problems, misplaced=partial(nesting_hint, document))
     # The parser has already reported some positions. Marking them as settled suppresses follow-on errors.
     report.settled.update(
         Position(problem.file, problem.line, problem.column) for problem in document.problems

@@ -242,7 +242,7 @@ class _Corrector:
             targets.append(loc[:-3] if isinstance(loc[-2], int) else loc[:-2])
         for name, target in product((str(loc[-1]), *meanings_of(str(loc[-1]))), targets):
             if isinstance(mapping := value_at(data, target), dict) and name not in mapping:
-                hint = belongs_in(target, renamed="" if name == loc[-1] else name)
+                hint = belongs_in(self.document, loc, target, renamed="" if name == loc[-1] else name)
                 yield Edit(loc, target, {name: parent[loc[-1]]}, hint)
 
     def _adopt(

@@ -302,6 +302,15 @@ def test_error_in_a_network_file_is_reported_at_that_file(tmp_path):
     ]
 
 
+@pytest.mark.parametrize(("line", "has_flag"), [("parameters: {old: a}", True), ("seed: 1", False)])
+def test_a_scenario_key_in_a_network_file_is_not_blamed_on_indentation(tmp_path, line, has_flag):
+    (tmp_path / "net.yaml").write_text(f"{line}\ndriver: local\nnodes: {{count: 3, use: devnet}}\n")
+    (main := tmp_path / "x.yaml").write_text("seatrial: 2\nnetwork: net.yaml\n")
+    (problem,) = load(main).problems
+    assert "in a scenario" in problem.message
+    assert ("--param" in problem.message) == has_flag
+
+
 def test_network_option_replaces_the_scenario_network(tmp_path):
     other = tmp_path / "other.yaml"
     other.write_text("driver: local\nnodes: {count: 3, use: devnet}\n")
