@@ -31,7 +31,7 @@ PERIODS_FLOOR = {"log": 0.5}
 """The excess that a change of the host's load commonly causes, because slow nodes log warnings."""
 LEADER = "leader"
 _UNSEEN = "Seatrial cannot measure it at these nodes"
-_NO_HALVES = "no trial ran both versions side by side"
+_NO_HALVES = "no conclusive comparison ran both versions side by side"
 _HALT = "after a planned halt, the two versions' processes differ in age"
 
 
