@@ -31,6 +31,7 @@ from runner.campaigns.gate.preparation import (
 )
 from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
 from runner.campaigns.trials.sources import WAIVERS_CHANGED
+from runner.networks import program_lookup
 from runner.networks.base import NetworkError
 from runner.records import exit_codes
 from runner.records.run_directory import DirectoryError, RunDirectory
@@ -130,6 +131,8 @@ def gate(
             params=given, only=only, label="" if file else STANDARD,
         )  # fmt: skip
         assert loaded_gate.gate is not None
+        if file is None and not in_cluster:  # a pod has its own programs, and another gate may build them
+            _require_candidate(loaded_gate)
         if stored and stored.gate.sha256 != loaded_gate.gate.sha256:
             raise InputError(f"{stored.gate.file} has changed since the gate started; start a new gate")
         definition, chosen_baseline = choose_baseline(
@@ -218,6 +221,12 @@ def _standard_gate(session: Session) -> Path:
         return standard_gate()
     except ExampleError as error:
         raise InputError(str(error)) from None
+
+
+def _require_candidate(loaded_gate: LoadedGate) -> None:
+    for scenario in loaded_gate.scenarios.values():
+        for problem in program_lookup.missing_candidates(scenario.network, Path(scenario.folder)):
+            raise InputError(f"{scenario.network.file}: {problem}; build it, or correct its name")
 
 
 def _announce_refusal(

@@ -39,14 +39,26 @@ def missing(network: Network, folder: Path) -> list[str]:
     # The network's ``needs`` setting maps programs to installation hints.
     messages, needs = [], network.place.get("needs", {})
     for program, install_hint in needs.items():
-        exists = (folder / program).exists() if "/" in program else shutil.which(program, path=path())
-        if not exists:
+        if not _exists(program, folder):
             messages.append(f"'{program}' is not installed; to install it: {install_hint}")
     for program, purpose in _initial_programs(network):
         if program not in needs and shutil.which(program, path=path()) is None:
             hint = "; make each argument an item of the list" if " " in program else ""
             messages.append(f"'{program}' was not found in PATH, but {purpose}{hint}")
     return messages
+
+
+def missing_candidates(network: Network, folder: Path) -> Iterator[str]:
+    """Yield a message for each local group whose last version's program neither exists nor may be set up."""
+    for group in network.groups if network.driver == "local" and not network.setup else ():
+        for name, version in [*group.versions.items()][-1:]:
+            is_known = version.run and "$" not in version.run[0] and "PATH" not in {*group.env, *version.env}
+            if is_known and not group.waits and not _exists(version.run[0], folder):
+                yield f"version '{name}' of '{group.name}' runs '{version.run[0]}', which was not found"
+
+
+def _exists(program: str, folder: Path) -> bool:
+    return (folder / program).exists() if "/" in program else bool(shutil.which(program, path=path()))
 
 
 def _initial_programs(network: Network) -> Iterator[tuple[str, str]]:

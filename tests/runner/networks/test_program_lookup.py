@@ -2,6 +2,8 @@
 
 import pytest
 
+from runner.api.errors import InputError
+from runner.api.gates import gate
 from runner.networks import program_lookup
 from runner.scenario import load
 from tests.system.conftest import seatrial
@@ -70,3 +72,32 @@ def test_run_with_a_missing_program_exits_2_before_starting_anything(tmp_path):
     assert ended.code == 2
     assert "'no-such-node' is not installed; to install it: make node" in ended.err
     assert list((tmp_path / "runs").iterdir()) == []
+
+
+def with_candidate(folder, program, more=""):
+    nodes = f"{{count: 3, run: [sleep, 60], versions: {{v2: {{run: ['{program}', 60]}}}}}}"
+    (file := folder / "net.yaml").write_text(f"driver: local\nquorum: 1/2\nnodes: {nodes}\n{more}")
+    return file
+
+
+@pytest.mark.parametrize(
+    ("program", "more", "count"),
+    [
+        ("no-such-node", "", 1),
+        ("./node", "", 1),
+        ("./net.yaml", "", 0),
+        ("sleep", "", 0),
+        ("$data/node", "", 0),
+        ("./node", "setup: {run: [make]}", 0),
+    ],
+)
+def test_a_candidate_is_missing_only_if_nothing_can_create_it(tmp_path, program, more, count):
+    with_candidate(tmp_path, program, more)
+    loaded = load("seatrial: 2\nnetwork: net.yaml\n", file=str(tmp_path / "x.yaml"))
+    assert len([*program_lookup.missing_candidates(loaded.scenario.network, tmp_path)]) == count
+
+
+def test_the_standard_gate_does_not_start_without_its_candidate(tmp_path):
+    with pytest.raises(InputError, match="no-such-node"):
+        gate(network=with_candidate(tmp_path, "no-such-node"), out=tmp_path / "runs")
+    assert not (tmp_path / "runs").exists()
