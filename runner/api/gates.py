@@ -41,6 +41,7 @@ from runner.reports.digest.text import digest_lines
 from runner.reports.formatting import count
 from runner.reports.gate import markdown
 from runner.scenario.files.bundled_examples import ExampleError
+from runner.scenario.portable.traits import Traits
 
 if TYPE_CHECKING:
     from runner.campaigns.cluster.pod_pool import PodSettings
@@ -224,9 +225,10 @@ def _standard_gate(session: Session) -> Path:
 
 
 def _require_candidate(loaded_gate: LoadedGate) -> None:
-    for scenario in loaded_gate.scenarios.values():
-        for problem in program_lookup.missing_candidates(scenario.network, Path(scenario.folder)):
-            raise InputError(f"{scenario.network.file}: {problem}; build it, or correct its name")
+    scenario = next(iter(loaded_gate.scenarios.values()))  # the standard gate has only one network
+    versions = Traits(scenario).last_versions
+    for problem in program_lookup.missing_candidates(scenario.network, versions, Path(scenario.folder)):
+        raise InputError(f"{scenario.network.file}: {problem}; build it, or correct its name")
 
 
 def _announce_refusal(

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -48,13 +48,19 @@ def missing(network: Network, folder: Path) -> list[str]:
     return messages
 
 
-def missing_candidates(network: Network, folder: Path) -> Iterator[str]:
-    """Yield a message for each local group whose last version's program neither exists nor may be set up."""
-    for group in network.groups if network.driver == "local" and not network.setup else ():
-        for name, version in [*group.versions.items()][-1:]:
-            is_known = version.run and "$" not in version.run[0] and "PATH" not in {*group.env, *version.env}
-            if is_known and not group.waits and not _exists(version.run[0], folder):
-                yield f"version '{name}' of '{group.name}' runs '{version.run[0]}', which was not found"
+def missing_candidates(network: Network, versions: Mapping[str, str], folder: Path) -> Iterator[str]:
+    """Yield a message for each local group whose program in ``versions`` neither exists nor may be set up.
+
+    ``missing`` reports the programs in ``needs``, with their installation hints.
+    """
+    if network.driver != "local" or network.setup:
+        return
+    for group in (group for group in network.groups if group.name in versions):
+        version = group.versions[name := versions[group.name]]
+        is_known = version.run and "$" not in version.run[0] and "PATH" not in {*group.env, *version.env}
+        is_needed = is_known and version.run[0] in network.place.get("needs", {})
+        if is_known and not is_needed and not _exists(version.run[0], folder):
+            yield f"version '{name}' of '{group.name}' runs '{version.run[0]}', which was not found"
 
 
 def _exists(program: str, folder: Path) -> bool:

@@ -6,6 +6,7 @@ from runner.api.errors import InputError
 from runner.api.gates import gate
 from runner.networks import program_lookup
 from runner.scenario import load
+from runner.scenario.portable.traits import Traits
 from tests.system.conftest import seatrial
 
 NETWORK = """seatrial: 2
@@ -89,12 +90,14 @@ def with_candidate(folder, program, more=""):
         ("sleep", "", 0),
         ("$data/node", "", 0),
         ("./node", "setup: {run: [make]}", 0),
+        ("no-such-node", "needs: {no-such-node: make node}", 0),
     ],
 )
 def test_a_candidate_is_missing_only_if_nothing_can_create_it(tmp_path, program, more, count):
     with_candidate(tmp_path, program, more)
     loaded = load("seatrial: 2\nnetwork: net.yaml\n", file=str(tmp_path / "x.yaml"))
-    assert len([*program_lookup.missing_candidates(loaded.scenario.network, tmp_path)]) == count
+    versions = Traits(loaded.scenario).last_versions
+    assert len([*program_lookup.missing_candidates(loaded.scenario.network, versions, tmp_path)]) == count
 
 
 def test_the_standard_gate_does_not_start_without_its_candidate(tmp_path):
