@@ -14,11 +14,8 @@ pytestmark = pytest.mark.system
 @pytest.mark.lab
 def test_uploaded_gate_artifacts_omit_secrets_but_still_pass_verification_and_work_as_a_baseline(tmp_path):
     (tmp_path / "key").write_text(CANARY)
-    keygen = {
-        "of": "nodes",
-        "run": ["sh", str(tmp_path / "keygen.sh"), str(tmp_path / "key"), "$data", "$run"],
-    }
-    (tmp_path / "keygen.sh").write_text('tee "$2/node.key" "$2/verdict.json" "$3/genesis.json" < "$1"')
+    keygen = {"of": "nodes", "run": ["sh", str(tmp_path / "keygen.sh"), str(tmp_path / "key"), "$run"]}
+    (tmp_path / "keygen.sh").write_text('tee "$2/genesis.json" < "$1"')
     scenario = {
         "seatrial": 2,
         "network": {"driver": "local", "nodes": {"count": 4, "run": ["sleep", "999"]}, "setup": [keygen]},
@@ -30,6 +27,10 @@ def test_uploaded_gate_artifacts_omit_secrets_but_still_pass_verification_and_wo
     (tmp_path / "gate.yaml").write_text(json.dumps(gate))
     done = seatrial("gate", str(tmp_path / "gate.yaml"), "--out", str(tmp_path / "runs"), within_s=400)
     assert done.code == 0, done
+    # A held trial's data is removed, but a failed trial keeps it.
+    (data := next(tmp_path.glob("runs/*/trials/*/")) / "data/n1").mkdir(parents=True)
+    for name in ("node.key", "verdict.json"):
+        (data / name).write_text(CANARY)
     left = {name.rpartition("/")[2] for name in files_with_canary(tmp_path / "runs")}
     assert left == {"node.key", "verdict.json", "genesis.json", "setup.log"}
 

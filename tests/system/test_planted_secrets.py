@@ -29,14 +29,14 @@ SECRETS = {
     for name in (*TO_NODES, *TO_OTHERS)
 } | {"short": "q7Xz2w"}
 NODE = """#!/bin/sh
-{ echo "$@"; env; } | tee -a "$HOME/received" | while read -r line; do
+{ echo "$@"; env; } | tee -a received | while read -r line; do
   echo "saw $line"; printf 'saw %s\\n' "$(printf %s "$line" | base64 -w0)"
 done
 exec python3 -S MOCK "$1" "$2" echo
 """
 NETWORK = """
 driver: local
-setup: {of: nodes, run: [sh, -c, 'echo "$$0" | tee $data/received >&2', {env: SETUP}]}
+setup: {of: nodes, run: [sh, -c, 'echo "$$0" | tee -a received >&2', {env: SETUP}]}
 nodes:
   count: 3
   run: [./node.sh, $name, $run/mock, {env: RUN}, {file: run.txt}, --password, %(option)s,
@@ -117,8 +117,10 @@ def leaks(texts: dict[str, bytes]) -> list[tuple[str, str]]:
     return found
 
 
-def received(run: Path) -> set[str]:
-    text = "".join(file.read_text() for file in run.glob("data/*/received"))
+def received(folder: Path) -> set[str]:
+    """Return the secrets that nodes have received since the last call."""
+    text = (folder / "received").read_text()
+    (folder / "received").unlink()
     return {name for name, secret in SECRETS.items() if secret in text}
 
 
@@ -155,7 +157,7 @@ def test_a_signed_gate_publishes_no_secret_and_a_replay_asks_for_them(tmp_path):
     assert code == 0, output
     (gate,) = tmp_path.glob("runs/*/")
     run = sorted(gate.glob("trials/*/"))[-1]
-    assert received(run) == set(TO_NODES)
+    assert received(tmp_path) == set(TO_NODES)
     expected = [SECRETS[name] for name in ("toolkit_inline", "toolkit_env", "param")]
     assert (tmp_path / "activity.txt").read_text().split() == expected
 
@@ -179,7 +181,7 @@ def test_a_signed_gate_publishes_no_secret_and_a_replay_asks_for_them(tmp_path):
         filled_in = re.sub(r"\$\{SEATRIAL_SECRET_\w+:\?\}", SECRETS["param"], advice)
         code, output = seatrial(*shlex.split(filled_in), **variables)
         assert code == 0, output
-    assert "param" in received(next(tmp_path.glob("again/*/")))
+    assert "param" in received(tmp_path)
 
     paths = [*tmp_path.glob("published/**/*"), *run.glob("logs/*"), tmp_path / "step.md"]
     published = {str(path): path.read_bytes() for path in paths if path.is_file()}

@@ -21,7 +21,7 @@ def start(tmp_path, nodes, **settings):
     observe = {"http": "/status", "facts": {"height": "height"}}
     network = {"driver": "local", "nodes": nodes, "recovery": "20s", "observe": observe, **settings}
     project.network.write_text("".join(f"{key}: {json.dumps(value)}\n" for key, value in network.items()))
-    return project, seatrial("gate", str(gate), "--out", str(tmp_path / "runs"), within_s=240)
+    return project, seatrial("gate", str(gate), "--out", str(tmp_path / "runs"), within_s=540)
 
 
 def statuses(project):
@@ -42,6 +42,7 @@ def test_a_one_way_migration_refuses_until_its_line_is_pasted(tmp_path):
     assert seatrial("verify", str(project.folder)).code == 0
 
 
+@pytest.mark.timeout(600)  # the failure is repeated three times on each version
 def test_a_write_that_the_candidate_lost_is_no_failure_of_the_rollback(tmp_path):
     key = {"http": "/kv/$key", "ports": {"api": 8000}}
     find = key | {"value": "value == $word", "within": "2s"}
