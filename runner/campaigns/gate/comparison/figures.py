@@ -103,7 +103,9 @@ def vote(reading: Reading) -> Vote:
         previous, candidate = candidate, previous
     needed = _least_leak(reading) if measure.kind == "leak" else max(figure.floor, (FACTOR - 1) * previous)
     if candidate - previous < needed:
-        return "no"
+        # Noise that would excuse the loss of most of a peak is a reason to measure again.
+        has_collapsed = measure.is_capacity and candidate > TOO_NOISY * previous + measure.floor
+        return "doubtful" if has_collapsed else "no"
     # The previous version's nodes show the noise. In periods, the same nodes run both versions.
     overlaps = reading.design == "halves" and _middle(figure.candidate)[0] <= _middle(figure.previous)[1]
     return "doubtful" if figure.doubt or overlaps else "yes"

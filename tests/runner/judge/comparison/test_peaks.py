@@ -39,6 +39,7 @@ def peak(rate, limit="node", load="load"):
         ([peak(1000), peak(950), peak(0)], "different"),
         ([peak(1000), peak(600), peak(360)], "same"),  # each overload's data slows the next down
         ([peak(1000), peak(300), peak(200)], "not compared"),
+        ([peak(1000), peak(300), peak(80)], "suspected"),
         ([peak(1000), peak(300), peak(20)], "different"),
         ([peak(1000), peak(0), peak(1000)], "not compared"),
         ([peak(1000, "cpu"), peak(950, "cpu"), peak(500)], "different"),
@@ -76,6 +77,13 @@ def test_starved_repeats_do_not_refute_a_loss(repeats, status):
 def test_more_writes_may_take_the_cpu_of_the_reads():
     before = [peak(1000), peak(1000, load="")]
     assert compared("rate", before, before, [peak(1800), peak(500, load="")])["peak_reads"].status == "same"
+
+
+def test_more_reads_do_not_excuse_a_collapse_of_the_writes():
+    """The figures are those of a store whose writes became eight times as slow, on a saturated host."""
+    rates = [(105.7, 149.0), (124.5, 258.5), (24.6, 1102.9)]
+    found = compared("rate", *([peak(writes), peak(reads, load="")] for writes, reads in rates))
+    assert (found["peak_writes"].status, found["peak_writes"].repeat) == ("suspected", "rate")
 
 
 @pytest.mark.parametrize(
