@@ -30,8 +30,9 @@ def can_run(path: str) -> bool:
 def interpreter() -> list[str]:
     """A Python of this version, with the installed packages, that user nobody can run."""
     version = f"python{sys.version_info[0]}.{sys.version_info[1]}"
-    for path in (sys.executable, f"/usr/bin/{version}", f"/usr/local/bin/{version}"):
-        if Path(path).exists() and can_run(os.path.realpath(path)):
+    # A link to the interpreter may lead through a private folder.
+    for path in map(os.path.realpath, (sys.executable, f"/usr/bin/{version}", f"/usr/local/bin/{version}")):
+        if can_run(path):
             return [path]
     pytest.skip(f"user nobody can start no {version} here")
 
