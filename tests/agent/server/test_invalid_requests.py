@@ -64,6 +64,9 @@ GOOD: dict[str, dict[str, Any]] = {
     "start_ended": {"node": "a", "error": ""},
     "refind": {"nodes": {}},
     "leave": {"nodes": []},
+    "protect": {"folder": "/nonexistent"},
+    "share": {"node": "z", "snapshot": "/nonexistent", "upper": ""},  # a real node's would create folders
+    "mount": {"node": "a"},
 }
 ODD = (
     None,
