@@ -209,9 +209,9 @@ def test_fault_takes_effect_and_is_fully_removed(
     chosen = fault.choose(pool(stage, rng))
     healthy = NetworkModel(tuple(present))
     assert agrees(stage, healthy) == []
+    stage.agent.ask("renew", lease=60)  # the snapshot shows the lease, which may have expired in the pool
     before, records = stage.snapshot(), stage.open_records()
     pids = {n: stage.processes(n) for n in present}
-    stage.agent.ask("renew", lease=60)
     if network_kind in case.refused:
         with pytest.raises(Refused, match=case.refused[network_kind]):
             stage.change(fault.effect(healthy, Hit(chosen, time.monotonic())))

@@ -52,7 +52,7 @@ def run() -> Iterator[object]:
 def test_threads_that_read_the_clock_continuously_survive_patching_and_never_see_a_torn_time(
     folder: Path, clock_tracer: TracerClient, run, signals: str
 ) -> None:
-    node = run(compiled(folder, "hammer"), "4", signals)
+    node = run(compiled(folder, "hammer"), "4", signals, "60", "200")  # a thread may wait for seconds
     assert node.line() == "ready"
     for _ in range(25):
         done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
