@@ -72,10 +72,12 @@ def _peak(
     lowest, highest = min(one["rate"] for one in before), max(one["rate"] for one in before)
     if limit := GENERATOR_LIMITS.get(after["limit"]):
         return Examined(measure, of, problem=limit)
-    if lowest < (MEASURES[measure].least or 0.0):
-        return Examined(measure, of, problem="the previous version served next to nothing in an overload")
     gains = (new["rate"] / max(1.0, *(one["rate"] for one in old)) for old, new in others)
     gain = max((one for one in gains if one >= CROWDING), default=1.0)
+    # A kind that only the candidate serves takes CPU time that the previous version had for this one.
+    crowding = [one["rate"] for old, _ in others for one in old if gain > 1]
+    if min([lowest, *crowding]) < (MEASURES[measure].least or 0.0):
+        return Examined(measure, of, problem="the previous version served next to nothing in an overload")
     floor = lowest - lowest / (FACTOR * gain * highest / lowest)
     is_explained = slowdown > 1 and lowest - after["rate"] * slowdown < floor
     doubt = "the host was busier in the candidate's overload" * is_explained

@@ -86,6 +86,12 @@ def test_more_reads_do_not_excuse_a_collapse_of_the_writes():
     assert (found["peak_writes"].status, found["peak_writes"].repeat) == ("suspected", "rate")
 
 
+def test_reads_are_not_compared_if_only_the_candidate_also_served_writes():
+    before = [peak(0), peak(1483.4, load="")]
+    found = compared("rate", before, before, [peak(150), peak(255.3, load="")])
+    assert found["peak_reads"].status == "not compared"
+
+
 @pytest.mark.parametrize(
     ("stored", "up_to"), [([128, 256, 512], None), ([128, 256], "2.5x"), ([128, 512], "5x"), ([], "10x")]
 )
