@@ -103,9 +103,7 @@ def vote(reading: Reading) -> Vote:
         previous, candidate = candidate, previous
     needed = _least_leak(reading) if measure.kind == "leak" else max(figure.floor, (FACTOR - 1) * previous)
     if candidate - previous < needed:
-        # Noise that would excuse the loss of most of a peak is a reason to measure again.
-        has_collapsed = measure.is_capacity and candidate > TOO_NOISY * previous + measure.floor
-        return "doubtful" if has_collapsed else "no"
+        return "doubtful" if _is_gross(previous, candidate, measure) else "no"
     # The previous version's nodes show the noise. In periods, the same nodes run both versions.
     overlaps = reading.design == "halves" and _middle(figure.candidate)[0] <= _middle(figure.previous)[1]
     return "doubtful" if figure.doubt or overlaps else "yes"
@@ -144,8 +142,13 @@ def _is_too_noisy(reading: Reading, measure: Measure) -> bool:
         return candidate - previous >= max(reading.figure.floor, WARM_UP_SHARE * previous)
     if measure.is_capacity:
         return reading.medians[0] > TOO_NOISY * (reading.medians[0] - reading.figure.floor + measure.floor)
-    hidden = reading.medians[0] + reading.figure.floor
-    return bool(measure.least) and hidden > TOO_NOISY * (reading.medians[0] + measure.floor)
+    return _is_gross(reading.medians[0], reading.medians[0] + reading.figure.floor, measure)
+
+
+def _is_gross(low: float, high: float, measure: Measure) -> bool:
+    """Return whether two values are so far apart that noise calls for another trial, and is no excuse."""
+    slack = measure.floor if measure.is_capacity else TOO_NOISY * measure.floor
+    return bool(measure.least) and high > TOO_NOISY * low + slack
 
 
 def _text(

@@ -77,6 +77,15 @@ def test_noisy_measure_is_not_called_the_same():
     assert pool(trials("x", "", lambda _: {"figures": (noisy,)}))[0].status == "not compared"
 
 
+@pytest.mark.parametrize(
+    ("latencies", "status"),
+    [([450], "suspected"), ([450] * 3, "different"), ([450, 90, 110], "not compared")],
+)
+def test_noise_does_not_excuse_a_gross_difference(latencies, status):
+    found = pool(trials(latencies, "", lambda ms: {"figures": (Figure("latency", "", (100,), (ms,), 400),)}))
+    assert found[0].status == status
+
+
 def answer(sign):
     change = Change(
         ANSWER, "/status", "removed", "pending", "'pending' is gone", True, is_certain=sign == "!"
