@@ -72,16 +72,20 @@ def _peak(
     lowest, highest = min(one["rate"] for one in before), max(one["rate"] for one in before)
     if limit := GENERATOR_LIMITS.get(after["limit"]):
         return Examined(measure, of, problem=limit)
-    gains = (new["rate"] / max(1.0, *(one["rate"] for one in old)) for old, new in others)
-    gain = max((one for one in gains if one >= CROWDING), default=1.0)
+    gained = [one for one in others if _gain(*one) >= CROWDING]
+    gain = max((_gain(*one) for one in gained), default=1.0)
     # A kind that only the candidate serves takes CPU time that the previous version had for this one.
-    crowding = [one["rate"] for old, _ in others for one in old if gain > 1]
+    crowding = [one["rate"] for old, _ in gained for one in old]
     if min([lowest, *crowding]) < (MEASURES[measure].least or 0.0):
         return Examined(measure, of, problem="the previous version served next to nothing in an overload")
     floor = lowest - lowest / (FACTOR * gain * highest / lowest)
     is_explained = slowdown > 1 and lowest - after["rate"] * slowdown < floor
     doubt = "the host was busier in the candidate's overload" * is_explained
     return Figure(measure, of, (lowest,), (after["rate"],), max(floor, MEASURES[measure].floor), doubt)
+
+
+def _gain(before: list[Peak], after: Peak) -> float:
+    return after["rate"] / max(1.0, *(one["rate"] for one in before))
 
 
 def _largest_value(of: str, before: OverloadResult, after: OverloadResult) -> Outcome:

@@ -92,6 +92,12 @@ def test_reads_are_not_compared_if_only_the_candidate_also_served_writes():
     assert found["peak_reads"].status == "not compared"
 
 
+def test_load_that_neither_version_serves_hides_no_loss():
+    before = [peak(0, load="dead"), peak(1000), peak(1000, load="")]
+    after = [peak(0, load="dead"), peak(1300), peak(100, load="")]
+    assert compared("rate", before, before, after)["peak_reads"].status == "different"
+
+
 @pytest.mark.parametrize(
     ("stored", "up_to"), [([128, 256, 512], None), ([128, 256], "2.5x"), ([128, 512], "5x"), ([], "10x")]
 )
