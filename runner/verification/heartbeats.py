@@ -14,6 +14,7 @@ from itertools import pairwise
 from runner.evidence.findings.share import names
 from runner.records.verdict import Evidence
 from runner.state.index import JournalIndex
+from runner.verification.escapes import SCAN_S
 from runner.verification.packet_stats import max_transit_s, slack
 from runner.verification.result import TOLERANCE_S, format_span
 
@@ -76,9 +77,18 @@ class Heartbeats:
             for i, (since, passing) in enumerate(self.transitions):
                 until = self.transitions[i + 1][0] if i + 1 < len(self.transitions) else index.last_t
                 leak_from, leak_to = max(since, cut_from), min(until, cut_to)
-                if passing and leak_to > leak_from:
+                if passing and leak_to > leak_from and not self._has_left(since, until):
                     # The cut periods are trimmed for timing errors. Report the leak's full length instead.
                     yield self._leak_evidence(occurrence, start=max(since, start), end=min(until, end))
+
+    def _has_left(self, start: float, end: float) -> bool:
+        """Return whether a node of the pair had no namespace, and so no process, from ``start`` to ``end``.
+
+        The agent removes the rules for such a node a moment before the monitor process closes its sockets.
+        """
+        events = [event for event in self.index.location_events if event["t"] < max(end, start + SCAN_S)]
+        latest = {event["node"]: event for event in events if event["node"] in self.pair}
+        return any(event.get("netns") == 0 and event["t"] <= start + SCAN_S for event in latest.values())
 
     def _leak_evidence(self, occurrence: str, start: float, end: float) -> Evidence:
         """Build evidence that heartbeats passed from ``start`` to ``end`` despite a fault occurrence."""

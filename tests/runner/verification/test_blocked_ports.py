@@ -49,6 +49,22 @@ def test_probe_passing_in_one_direction_disproves_the_port_block():
     assert "packets passed n1→n2 at p2p (tcp to)" in found.reason
 
 
+@pytest.mark.parametrize(
+    ("places", "is_leak"),
+    [
+        ([(15.02, 0), (17.0, 2)], False),  # as recorded when a container was removed
+        ([(15.5, 0), (17.0, 2)], True),
+        ([(14.0, 0), (15.3, 2)], True),
+        ([(15.02, 2)], True),
+    ],
+)
+def test_probes_that_reach_the_namespace_of_a_removed_node_are_no_leak(places, is_leak):
+    journal = probed(closed(), (10.05, False), (15.0, True), (15.6, False), (20.06, True))
+    for t, netns in places:
+        journal.add("place", t, node="n2", addresses=[], pids=[], netns=netns, why="moved")
+    assert fault(journal, "quiet")[0].effective is not is_leak
+
+
 def test_ports_that_stay_blocked_are_reported_as_not_healed():
     found, _ = fault(probed(closed(), (10.05, False)), "quiet")
     assert (found.effective, found.healed) == (True, False)
