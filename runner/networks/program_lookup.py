@@ -55,11 +55,11 @@ def missing_candidates(network: Network, versions: Mapping[str, str], folder: Pa
     """
     if network.driver != "local" or network.setup:
         return
+    needs = network.place.get("needs", {})
     for group in (group for group in network.groups if group.name in versions):
         version = group.versions[name := versions[group.name]]
         is_known = version.run and "$" not in version.run[0] and "PATH" not in {*group.env, *version.env}
-        is_needed = is_known and version.run[0] in network.place.get("needs", {})
-        if is_known and not is_needed and not _exists(version.run[0], folder):
+        if is_known and version.run[0] not in needs and not _exists(version.run[0], folder):
             yield f"version '{name}' of '{group.name}' runs '{version.run[0]}', which was not found"
 
 

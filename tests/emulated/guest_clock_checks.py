@@ -335,7 +335,7 @@ def hammering() -> dict[str, Any]:
     """Threads that only read the clock, left alone and pelted with signals, while lines come and go."""
     found: dict[str, Any] = {}
     for name, signals in (("quiet", "0"), ("pelted", "1")):
-        with running_tracer() as k, node(*program("hammer", "2", signals, "60", "50000")) as n:
+        with running_tracer() as k, node(*program("hammer", "2", signals, "50000")) as n:
             n.line()
             start = time.monotonic()
             problems: list[str] = []
@@ -364,7 +364,7 @@ def sleeping() -> dict[str, Any]:
 
 def stopping() -> dict[str, Any]:
     """Check that a stopped process is restored in place, with most of its threads inside the blob."""
-    with running_tracer() as k, node(*program("hammer", "2", "0", "60", "50000")) as n:
+    with running_tracer() as k, node(*program("hammer", "2", "0", "50000")) as n:
         n.line()
         problems, clean, still = [], [], []
         for _ in range(5):
@@ -427,7 +427,7 @@ while True:
 def abandoned() -> dict[str, Any]:
     """Kill clock tracers mid-operation, while threads read the clock in a loop and signals arrive."""
     rng = random.Random(7)
-    with running_tracer() as k, node(*program("hammer", "2", "1", "60", "50000")) as n:
+    with running_tracer() as k, node(*program("hammer", "2", "1", "50000")) as n:
         n.line()
         problems, clean = [], []
         for _ in range(3):

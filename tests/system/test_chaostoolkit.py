@@ -145,7 +145,7 @@ def test_violated_expectation_fails_the_experiment_even_if_the_hypothesis_strate
     [extension] = [e for e in live.journal["experiment"]["extensions"] if e["name"] == "seatrial"]
     assert extension["verdict"] == "violated"
     steady = {one["probes"][0]["output"]["verdict"] for one in live.journal["steady_states"]["during"]}
-    assert steady <= {"held"}, "the steady state is not asked for while there is a fault"
+    assert steady == {"held"}, "the steady state is not asked for while there is a fault"
 
 
 def test_known_bug_marks_the_experiment_as_deviated_and_the_probe_output_gives_the_reason(chaos, scenario):

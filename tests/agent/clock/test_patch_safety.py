@@ -52,7 +52,7 @@ def run() -> Iterator[object]:
 def test_threads_that_read_the_clock_continuously_survive_patching_and_never_see_a_torn_time(
     folder: Path, clock_tracer: TracerClient, run, signals: str
 ) -> None:
-    node = run(compiled(folder, "hammer"), "4", signals, "60", "200")  # a thread may wait for seconds
+    node = run(compiled(folder, "hammer"), "4", signals)
     assert node.line() == "ready"
     for _ in range(25):
         done = clock_tracer.set("a", node.inode, {"offset_ns": HOUR})
@@ -90,7 +90,7 @@ def test_process_stopped_during_a_clock_read_is_restored_and_stays_stopped(
     folder: Path, clock_tracer: TracerClient, run
 ) -> None:
     """Most threads are stopped inside the injected code; they are single-stepped out of it."""
-    node = run(compiled(folder, "hammer"), "4", "0", "20", "200")  # it stands still between two readings
+    node = run(compiled(folder, "hammer"), "4", "0")
     assert node.line() == "ready"
     for _ in range(15):
         clock_tracer.set("a", node.inode, {"offset_ns": HOUR})

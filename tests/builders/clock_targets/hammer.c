@@ -1,5 +1,5 @@
-/* hammer THREADS SIGNALS [SLACK PAUSE]: threads that do nothing but read the clock, and check that every answer is the truth or the
- * truth plus one hour, give or take SLACK seconds; with SIGNALS a thread also pelts the others with signals whose handler
+/* hammer THREADS SIGNALS [PAUSE]: threads that do nothing but read the clock, and check that every answer is the truth or the
+ * truth plus one hour, give or take two seconds; with SIGNALS a thread also pelts the others with signals whose handler
  * reads the clock, every PAUSE microseconds.
  * Ends on end of input: prints how often each answer was given. */
 #define _GNU_SOURCE
@@ -16,7 +16,7 @@
 static atomic_int over;
 static atomic_llong honest, bent, wrong;
 static const long long HOUR = 3600000000000LL;
-static long long slack = 2000000000LL;
+static const long long SLACK = 2000000000LL;
 
 static long long raw(void)
 {
@@ -27,10 +27,10 @@ static long long raw(void)
 
 static void judge(long long seen, long long base)
 {
-    long long error = seen - base;
-    if (error > -slack && error < slack)
+    long long error = seen - base, late = raw() - base + SLACK; /* a thread may wait between two readings */
+    if (error > -SLACK && error < late)
         atomic_fetch_add_explicit(&honest, 1, memory_order_relaxed);
-    else if (error > HOUR - slack && error < HOUR + slack)
+    else if (error > HOUR - SLACK && error < HOUR + late)
         atomic_fetch_add_explicit(&bent, 1, memory_order_relaxed);
     else {
         atomic_fetch_add(&wrong, 1);
@@ -69,10 +69,8 @@ int main(int argc, char **argv)
 {
     int threads = argc > 1 ? atoi(argv[1]) : 4, signals = argc > 2 ? atoi(argv[2]) : 0, pause = 200;
     pthread_t t[64];
-    if (argc > 4) {
-        slack = atoll(argv[3]) * 1000000000LL;
-        pause = atoi(argv[4]);
-    }
+    if (argc > 3)
+        pause = atoi(argv[3]);
     struct sigaction act = {.sa_handler = handler, .sa_flags = SA_RESTART};
     sigaction(SIGUSR1, &act, NULL);
     for (int i = 0; i < threads; i++)
