@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import json
 import os
 import re
@@ -40,10 +41,10 @@ SEATRIAL = [sys.executable, "-m", "runner.cli.main"]
 
 @pytest.fixture(scope="module")
 def runner_image(running_cluster: Cluster) -> None:
-    """The nodes have Seatrial's own image."""
+    """The nodes have Seatrial's own image. No other test may power one off while it loads."""
     if not running_cluster.own:
         pytest.skip("tests do not load images into an external cluster")
-    with lifecycle.image_for_running_nodes() as file:
+    with lifecycle.locked(lifecycle.CALM, fcntl.LOCK_SH), lifecycle.image_for_running_nodes() as file:
         write_image(file, image.NAME, fill=image.write_layer)
 
 
