@@ -103,7 +103,8 @@ def vote(reading: Reading) -> Vote:
         previous, candidate = candidate, previous
     needed = _least_leak(reading) if measure.kind == "leak" else max(figure.floor, (FACTOR - 1) * previous)
     if candidate - previous < needed:
-        return "doubtful" if _is_gross(previous, candidate, measure) else "no"
+        # The floor of a service is noise. That of a cost has a known cause, such as a follower catching up.
+        return "doubtful" if measure.kind == "service" and _is_gross(previous, candidate, measure) else "no"
     # The previous version's nodes show the noise. In periods, the same nodes run both versions.
     overlaps = reading.design == "halves" and _middle(figure.candidate)[0] <= _middle(figure.previous)[1]
     return "doubtful" if figure.doubt or overlaps else "yes"
