@@ -146,6 +146,16 @@ def test_monitor_stall_does_not_inflate_the_measured_link_delay(lab, monitor):
     assert one["delay_s"]["max"] < 0.25
 
 
+def test_a_stall_while_the_monitor_sends_does_not_inflate_the_delay(lab, monitor):
+    number = monitor.send("measure", pairs=[["n0", "n1"]], count=100_000, over=2.0)  # it is always sending
+    for _ in range(5):
+        time.sleep(0.05)
+        os.kill(monitor.pid, signal.SIGSTOP)
+        time.sleep(0.3)
+        os.kill(monitor.pid, signal.SIGCONT)
+    assert pair_figures(monitor.reply(number)["ok"], 0, 1)["delay_s"]["max"] < 0.25
+
+
 def test_measurement_of_a_cut_link_reports_no_received_packets_and_no_delay(lab, monitor):
     lab.cut((0, 1))
     one = pair_figures(monitor.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.1), 0, 1)

@@ -291,6 +291,7 @@ class _Measurement:
             self._send_lags.append(now - due)
             self._send(self._flows[index], number)
             self._drain(self._flows[index].b)  # or the rest of a burst would count as delay
+            self._record_stall(now)
 
     def _stream_schedule(
         self, start: float, duration_s: float, count: int
