@@ -197,7 +197,8 @@ def image_for_running_nodes() -> Iterator[IO[bytes]]:
     with tempfile.NamedTemporaryFile(dir=layout.IMAGES, suffix=".image") as file:
         yield file
         file.flush()
-        take_in(Path(file.name))
+        with locked(CALM, fcntl.LOCK_SH):  # a host that is powered off would miss the image
+            take_in(Path(file.name))
 
 
 def enter(where: str, argv: Sequence[str]) -> str:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import re
@@ -41,10 +40,10 @@ SEATRIAL = [sys.executable, "-m", "runner.cli.main"]
 
 @pytest.fixture(scope="module")
 def runner_image(running_cluster: Cluster) -> None:
-    """The nodes have Seatrial's own image. No other test may power one off while it loads."""
+    """The nodes have Seatrial's own image."""
     if not running_cluster.own:
         pytest.skip("tests do not load images into an external cluster")
-    with lifecycle.locked(lifecycle.CALM, fcntl.LOCK_SH), lifecycle.image_for_running_nodes() as file:
+    with lifecycle.image_for_running_nodes() as file:
         write_image(file, image.NAME, fill=image.write_layer)
 
 

@@ -159,7 +159,7 @@ def test_the_resources_and_usage_of_every_node_are_sampled(bench, sessions):
     def is_measured(used):
         is_known = used.cpu_time and used.bytes_sent and used.log_size is not None
         if driver == "kubernetes":  # the test cluster's disks are in memory, so no writes are counted
-            return is_known and (used.disk_usage, used.disk_written) == (0, None)
+            return is_known and used.disk_usage == 0 and (used.disk_written is None or not bench.pods.own)
         return is_known and used.disk_written is not None and used.disk_usage == (0 if has_folder else None)
 
     session.until(lambda: all(row and all(row) for row in latest("resources")), "every node has resources")
