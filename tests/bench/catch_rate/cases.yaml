@@ -12,9 +12,9 @@ real:
   consul-disk-stall: {symptom: 'stall.*: available: ', idle: true}
   consul-node-id: {symptom: 'no_crash: ', log: uuid string is wrong length, idle: true}
   etcd-alarm-list: {symptom: 'no_crash: ', log: failed to recover v3 backend from snapshot, idle: true, fixed: 3.5.30}
-  etcd-compaction-kill: {symptom: 'never_back: ', log: 'store.index: compact', fixed: 3.5.30}
-  etcd-defrag-full: {symptom: 'no_crash: ', log: defrag, fixed: 3.5.30}
-  etcd-defrag-kill: {symptom: 'agree: ', log: defrag, fixed: 3.5.30}
+  etcd-compaction-kill: {symptom: 'never_back: ', log: 'store.index: compact', idle: true, fixed: 3.5.30}
+  etcd-defrag-full: {symptom: 'no_crash: ', log: defrag, idle: true, fixed: 3.5.30}
+  etcd-defrag-kill: {symptom: 'agree: ', log: defrag, idle: true, fixed: 3.5.30}
   etcd-early-ack: {symptom: 'nothing_lost: ', fixed: 3.5.30}
   etcd-lease-revoked: {symptom: '(stall|leader).*: (nothing_lost|progress|serves): ', log: lease not found, fixed: 3.5.30}
   etcd-removal-status: {symptom: 'no_crash: ', log: failed to find local ID in cluster members, idle: true}
