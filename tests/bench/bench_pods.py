@@ -22,7 +22,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from kubernetes import client, config
+from kubernetes import client
 
 from runner.networks.drivers import nodes_of
 from runner.networks.kubernetes import api_client as api
@@ -32,7 +32,9 @@ from runner.networks.kubernetes.watcher import PodWatcher
 from runner.plan.planner import make
 from runner.scenario import load
 from tests.cluster import layout, lifecycle
+from tests.cluster.client import Cluster
 
+OWN = Cluster(layout.KUBECONFIG, own=True)
 KWOK = "sigs.k8s.io/kwok"
 STAGES = (
     "node/fast/node-initialize",
@@ -90,8 +92,7 @@ def kwok() -> Iterator[None]:
 @contextmanager
 def fake_namespace(count: int) -> Iterator[str]:
     """Create a namespace with a StatefulSet of this many pods, on fake hosts reserved for it."""
-    config.load_kube_config(str(layout.KUBECONFIG))
-    core, apps = client.CoreV1Api(), client.AppsV1Api()
+    core, apps = client.CoreV1Api(OWN.api), client.AppsV1Api(OWN.api)
     about = {"generateName": "bench-pods-", "annotations": {ALLOW: "true"}}
     name = core.create_namespace({"metadata": about}).metadata.name
     selector = {"matchLabels": {"app": "v"}}
@@ -141,7 +142,7 @@ def scenario_of(namespace: str) -> dict[str, Any]:
 
 def compare(cluster: api.Cluster, namespace: str, count: int) -> None:
     """Time discovery and planning against their baselines, alternately."""
-    core = client.CoreV1Api()
+    core = client.CoreV1Api(OWN.api)
     network = load(scenario_of(namespace)).scenario.network
 
     def plan() -> None:
@@ -177,7 +178,7 @@ def watch(cluster: api.Cluster, namespace: str) -> None:
         cluster, namespace, found, lambda name, pod: updates.put((time.perf_counter(), name, pod))
     )
     gone_ms, new_ms = [], []
-    core = client.CoreV1Api()
+    core = client.CoreV1Api(OWN.api)
     for name in list(found.pods)[:REPLACED]:
         began = time.perf_counter()
         core.delete_namespaced_pod(name, namespace)
