@@ -22,12 +22,6 @@ gc.set_threshold(50_000)  # with the default, the collector takes a seventh of t
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # each of thousands of subprocesses would compile its modules
 os.environ["PATH"] += os.pathsep + str(Path(sys.executable).parent)  # for ansible-inventory
 
-LONG_FOLDERS = frozenset(
-    ["agent", "browser", "chaos", "cluster", "conformance", "docker", "emulated", "networks", "system", "uml"]
-)
-"""Folders whose tests start real processes, kernels and networks, and wait for them."""
-
-LONG_FILE = re.compile(r"^pytestmark = \[?\s*pytest.mark.long\b", re.MULTILINE)
 LIVE_FOLDERS = frozenset(["browser", "emulated", "uml"])
 
 HERE = Path(__file__).parent
@@ -77,15 +71,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not import the files that can have none of the selected tests."""
-    if not collection_path.match("test_*.py"):
+    stage = config.option.stage or ("quick" if config.option.markexpr == "not long" else None)
+    if not stage or not collection_path.match("test_*.py"):
         return None
-    if (stage := config.option.stage) in stages.FULL:
-        return stages.full_stage_of(str(collection_path.relative_to(HERE.parent))) != stage or None
-    if config.option.markexpr != "not long":
-        return None
-    text = collection_path.read_text()
-    in_long_folder = collection_path.relative_to(HERE).parts[0] in LONG_FOLDERS
-    return True if (in_long_folder and "mark.quick" not in text) or LONG_FILE.search(text) else None
+    return not stages.may_have(stage, str(collection_path.relative_to(HERE.parent))) or None
 
 
 def pytest_collection_finish() -> None:
@@ -99,7 +88,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     runs_shipped = shipped.matcher(shipped.by_scenario().values())
     for item in items:
         path = item.path.relative_to(HERE)
-        if path.parts[0] in LONG_FOLDERS and not item.get_closest_marker("quick"):
+        if path.parts[0] in stages.LONG_FOLDERS and not item.get_closest_marker("quick"):
             item.add_marker("long")
         if path.parts[0] in LIVE_FOLDERS:
             item.add_marker("live")
@@ -110,6 +99,9 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             item.add_marker("full")
         if is_long_trial or item.get_closest_marker("full"):
             item.add_marker("long")
+    for item in stages.unsampled(items):
+        item.add_marker("full")
+        item.add_marker("long")
     if stage := config.option.stage:
         config.hook.pytest_deselected(items=[item for item in items if stages.stage_of(item) != stage])
         items[:] = [item for item in items if stages.stage_of(item) == stage]

@@ -199,6 +199,7 @@ ALL = [
 ]
 
 
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize(("network_kind", "kind", "case"), ALL)
 def test_fault_takes_effect_and_is_fully_removed(
     network_kind: str, kind: str, case: Case, stage: Stage, request: pytest.FixtureRequest

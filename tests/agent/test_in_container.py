@@ -173,6 +173,7 @@ def test_faults_apply_to_neighbouring_containers_and_are_fully_removed(network: 
     assert not network.state.exists()
 
 
+@pytest.mark.full
 def test_heal_undoes_the_faults_of_an_agent_whose_container_was_killed(network: Network) -> None:
     before = network.snapshot("n1", "n2")
     agent = network.agent()

@@ -13,6 +13,7 @@ from faults.agent.bootstrap.unpack import OLDEST
 FILES = sorted(Path(faults.agent.__file__).parent.rglob("*.py"))
 
 
+@pytest.mark.sampled(106)
 @pytest.mark.parametrize("path", FILES, ids=lambda path: str(path.relative_to(FILES[0].parent)))
 def test_agent_source_parses_on_the_oldest_supported_python(path: Path) -> None:
     """Type unions with ``|`` may appear only in annotations, which are not evaluated."""

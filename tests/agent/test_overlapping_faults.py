@@ -133,7 +133,7 @@ def stage(network_kind: str, stage_pool: StagePool) -> Iterator[Stage]:
     stage_pool.put_back(instance)
 
 
-@pytest.mark.parametrize("example", full_except(range(EXAMPLES), 0, 1))
+@pytest.mark.parametrize("example", full_except(range(EXAMPLES), 0))
 @pytest.mark.parametrize("network_kind", list(STAGES))
 def test_kernel_state_matches_the_model_under_random_overlapping_faults(
     network_kind: str, example: int, stage: Stage

@@ -35,7 +35,7 @@ FEATURES = {
 """Folder → how tests mention it. It counts only for their stages. Any other file counts for all."""
 _MENTION = re.compile(r"\btest_\w+|\btests\.bench\b|[\w-]*\.md\b")
 _DOCSTRING = re.compile(r'(?:\A|:\n +)""".*?"""', re.DOTALL)
-_FULL_MARKER = re.compile(r"mark\.(full|system)\b|\bci\.marks\b")
+_FULL_MARKER = re.compile(r"mark\.(full|sampled|system)\b|\bci\.marks\b")
 
 
 def project_files() -> list[str]:

@@ -3,8 +3,17 @@
 ``python -m tests.ci.stages`` lists the stages that only ``.ci/full`` runs. It needs only Python.
 """
 
+import re
+import zlib
+from collections import defaultdict
+from pathlib import Path
+
 from tests.ci.shipped import matcher
 
+LONG_FOLDERS = frozenset(
+    ["agent", "browser", "chaos", "cluster", "conformance", "docker", "emulated", "networks", "system", "uml"]
+)
+"""Folders whose tests start real processes, kernels and networks, and wait for them."""
 LIVE_MARKERS = frozenset(["cluster", "lab", "live", "root", "system", "thirdparty"])
 RUN = ("quick", "offline", "live")
 FULL = {
@@ -27,6 +36,7 @@ FULL = {
 """Stage → prefixes of test files. The first match counts. Split a stage that approaches 45 minutes."""
 
 _MATCHERS = {stage: matcher(prefixes) for stage, prefixes in FULL.items()}
+_LONG_FILE = re.compile(r"^pytestmark = \[?\s*pytest.mark.long\b", re.MULTILINE)
 
 
 def is_live(markers):
@@ -37,6 +47,34 @@ def is_core(item):
     """``core`` without arguments covers all variants of a test; with arguments, those with these IDs."""
     mark = item.get_closest_marker("core")
     return mark is not None and (not mark.args or item.name.partition("[")[2].removesuffix("]") in mark.args)
+
+
+def unsampled(items):
+    """Return the variants that ``sampled(N)`` leaves to ``.ci/full``.
+
+    A hash of the IDs picks the N others. Those that say "held" come last, because they show no false pass.
+    """
+    variants = defaultdict(list)
+    for item in items:
+        if (mark := item.get_closest_marker("sampled")) and not item.get_closest_marker("full"):
+            variants[item.nodeid.partition("[")[0], *mark.args].append(item)
+    return [
+        item
+        for (_, count), own in variants.items()
+        for item in sorted(own, key=lambda one: ("held" in one.name, zlib.crc32(one.name.encode())))[count:]
+    ]
+
+
+def may_have(stage, path):
+    """Return whether a file, such as ``tests/test_a.py``, can have tests of a stage. It is not imported."""
+    if stage in FULL:
+        return full_stage_of(path) == stage
+    text = (Path(__file__).parents[2] / path).read_text()
+    in_long_folder = Path(path).parts[1] in LONG_FOLDERS
+    if stage == "quick":
+        return not (in_long_folder and "mark.quick" not in text) and not _LONG_FILE.search(text)
+    markers = LIVE_MARKERS if stage == "live" else ["long"]
+    return in_long_folder or any(f"mark.{name}" in text for name in markers)
 
 
 def full_stage_of(path):

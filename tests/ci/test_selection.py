@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from collections import Counter
 
 import pytest
 
@@ -84,6 +85,18 @@ def test_ci_run_has_a_whole_trial_for_each_driver_and_each_fault(collected):
 
 def test_every_stage_has_tests(collected):
     assert {stage for stage, _ in collected.values()} == {*stages.RUN, *stages.FULL}
+
+
+def test_the_variants_of_a_sampled_test_are_divided_between_both_jobs(collected):
+    name = "tests/released/test_released.py::test_stored_run_keeps_its_released_verdict["
+    counts = Counter(stage for test, (stage, _) in collected.items() if test.startswith(name))
+    assert counts.keys() == {"offline", "other"}
+    assert 1 < counts["offline"] < counts["other"]
+
+
+def test_no_stage_ignores_a_file_that_has_some_of_its_tests(collected):
+    files = {(stage, test.partition("::")[0]) for test, (stage, _) in collected.items()}
+    assert [one for one in files if not stages.may_have(*one)] == []
 
 
 def test_every_variant_that_a_core_marker_names_exists(collected):

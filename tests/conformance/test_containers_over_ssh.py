@@ -39,6 +39,7 @@ def test_container_restarted_by_its_policy_is_rediscovered_and_stays_partitioned
     assert bench.reach() == cut
 
 
+@pytest.mark.full
 def test_remote_container_log_is_followed_to_a_replacement_with_the_same_name(session, bench):
     one, *_ = bench.names
     assert not ready(session, one)

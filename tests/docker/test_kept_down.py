@@ -27,6 +27,7 @@ limits: {{lose_quorum: true}}
 """
 
 
+@pytest.mark.full
 def test_container_left_down_by_a_killed_run_blocks_the_next_run_until_heal_restarts_it(
     tmp_path: Path, monkeypatch
 ):

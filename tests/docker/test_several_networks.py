@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
 NETWORKS = {"a": ("peers", "metrics"), "b": ("metrics", "peers", "private"), "c": ("private",)}
 
 
+@pytest.mark.full
 def test_each_pair_is_probed_on_a_network_that_it_shares(tmp_path, monkeypatch):
     docker, prefix = engine().docker, f"nets{os.getpid()}-"
     monkeypatch.setenv("DOCKER_HOST", engine().host)

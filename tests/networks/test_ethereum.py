@@ -17,7 +17,6 @@ from runner.observers.facts import read
 from runner.plan import planner
 from runner.scenario import load
 from runner.scenario.observers.observe import preset
-from tests.ci.marks import full_except
 from tests.system.conftest import ROOT
 
 EXAMPLE = ROOT / "scenarios" / "ethereum"
@@ -77,8 +76,9 @@ def judge_recording(name, scenario, folder, capsys, recordings="ethereum_runs.ta
     return ended.value.code, json.loads(capsys.readouterr().out)
 
 
+@pytest.mark.full
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("name", full_except(RECORDED, "third-offline"))
+@pytest.mark.parametrize("name", RECORDED)
 def test_a_recorded_run_holds_and_its_recovery_times_match_an_independent_poller(name, tmp_path, capsys):
     # The recording of 'halves' is shorter than the shipped deadline.
     scenario = None if name == "halves" else EXAMPLE / f"{name}.yaml"
@@ -110,6 +110,7 @@ def test_the_recorded_fork_holds_and_its_times_match_the_beacon_nodes_logs(tmp_p
     assert 0 <= times["finality"] - 268.0 <= 3.5
 
 
+@pytest.mark.full
 @pytest.mark.timeout(300)
 def test_the_recorded_fork_is_violated_at_the_participants_that_missed_it(tmp_path, capsys):
     code, verdict = judge_recording("fork-missed", None, tmp_path, capsys, FORK_RUNS)

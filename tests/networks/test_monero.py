@@ -9,6 +9,7 @@ import pytest
 from runner.cli.main import main
 
 
+@pytest.mark.full
 def test_recorded_competing_tips_neither_fail_nor_delay_the_recovery(tmp_path, capsys):
     with tarfile.open(Path(__file__).with_name("monero_run.tar.xz")) as archive:
         archive.extractall(tmp_path)

@@ -74,6 +74,7 @@ def judge(run, capsys):
     return ended.value.code, {one["name"]: one for one in json.loads(capsys.readouterr().out)["expectations"]}
 
 
+@pytest.mark.full
 @pytest.mark.timeout(300)
 def test_scenario_holds_if_the_surviving_nodes_catch_up_one_after_another(failed_nodes, capsys):
     code, expectations = judge(failed_nodes, capsys)
@@ -81,6 +82,7 @@ def test_scenario_holds_if_the_surviving_nodes_catch_up_one_after_another(failed
     assert expectations["after failure"]["recovery_s"] == pytest.approx(POLLER_RECOVERY_S, abs=1)
 
 
+@pytest.mark.full
 @pytest.mark.timeout(300)
 def test_surviving_nodes_that_catch_up_on_different_chains_are_reported_as_a_fork(failed_nodes, capsys):
     journal = failed_nodes / "journal.jsonl"

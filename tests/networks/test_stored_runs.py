@@ -43,6 +43,7 @@ def test_stored_run_of_a_broken_network_is_violated_with_the_expected_reason(run
     assert re.search(reason, reasons)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", ["geth-agrees-again", "cometbft-halves", "cosmos-upgrade"])
 def test_stored_run_of_a_healthy_network_holds(runs, name, capsys):
     code, reasons = judged(runs / name, capsys)

@@ -45,6 +45,7 @@ def test_every_release_has_stored_runs():
     assert set(CORRECTIONS) <= set(RUNS)
 
 
+@pytest.mark.sampled(23)
 @pytest.mark.parametrize(("release", "name"), RUNS)
 def test_stored_run_keeps_its_released_verdict(stored, release, name, capsys, monkeypatch):
     monkeypatch.setattr(analysis, "BUDGET", 0)  # Blind spots change no verdict, and would take minutes.

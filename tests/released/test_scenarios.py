@@ -14,6 +14,7 @@ from tests.released.test_released import HERE, RELEASES
 pytestmark = pytest.mark.long
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("release", RELEASES)
 def test_every_shipped_scenario_loads_and_can_be_planned(release, tmp_path):
     with tarfile.open(HERE / "scenarios.tar.xz") as archive:

@@ -15,6 +15,7 @@ from tests.released.test_released import HERE, RUNS, stored  # noqa: F401 - a fi
 pytestmark = [pytest.mark.long, pytest.mark.filterwarnings("ignore:.*'brief' ended")]
 
 
+@pytest.mark.sampled(23)
 @pytest.mark.parametrize(("release", "name"), RUNS)
 def test_tables_and_graph_of_a_run_from_an_older_release_match_its_journal(stored, release, name):  # noqa: F811
     run = seatrial.open_run(stored / release / "runs" / name)

@@ -87,7 +87,6 @@ def outputs(runs: list[dict[str, Any]]) -> dict[str, Any]:
     return {run["activity"]["name"]: run["output"] for run in runs}
 
 
-@pytest.mark.core
 def test_exported_scenario_partitions_and_heals_a_live_network(chaos, scenario):
     live = chaos(scenario(SPLIT))
     ended = live.end()

@@ -167,7 +167,6 @@ def idle_connection(nodes):
             yield
 
 
-@pytest.mark.core("udp-6s-ExternalDevnet")
 @pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
 @pytest.mark.parametrize(("path", "length"), [("tcp", "6s"), ("tcp", "900ms"), ("udp", "6s")])
 def test_a_partition_bypassed_by_a_second_path_through_nat_is_not_verified(

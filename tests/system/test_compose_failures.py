@@ -106,7 +106,6 @@ def test_gate_approves_the_launch_if_no_container_fails(docker, tmp_path):
     assert leftovers(docker, tmp_path) == []
 
 
-@pytest.mark.core("sidecar-upgrade")
 @pytest.mark.parametrize(
     ("victim", "phase"),
     CASES,

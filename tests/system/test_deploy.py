@@ -143,7 +143,6 @@ def test_a_node_exit_right_after_a_restart_counts_as_a_crash_with_a_custom_up_co
     assert {event["node"] for event in running.events("exited") if not event["expected"]} == {"one-1"}
 
 
-@pytest.mark.core("upgrade")
 @pytest.mark.parametrize(
     "fault", [{"restart": "one-1"}, {"upgrade": {"of": "one-1", "to": "v2"}}], ids=["restart", "upgrade"]
 )
@@ -195,7 +194,6 @@ def test_restart_fault_stops_a_container_only_once_under_any_docker_restart_poli
     assert len(running.events("exited")) == len(timeline)
 
 
-@pytest.mark.core
 def test_a_replaced_container_keeps_only_its_volumes(docker, trial, tmp_path):
     script = "for file in /mark /anonymous/mark; do [ -e $$file ] && echo $$file; echo > $$file; done; "
     script += "trap 'exit 0' TERM; echo old; sleep 3600 & wait"

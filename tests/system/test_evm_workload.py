@@ -25,7 +25,6 @@ expect:
 """
 
 
-@pytest.mark.core
 def test_chain_that_forgets_everything_loses_writes_but_serves_again(tmp_path, monkeypatch):
     monkeypatch.setenv("FUNDS", f"0x{KEY}")
     (tmp_path / "s.yaml").write_text(SCENARIO)

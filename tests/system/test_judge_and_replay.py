@@ -51,7 +51,6 @@ def choices(run: Path) -> dict[str, tuple]:
     return found
 
 
-@pytest.mark.core
 def test_rejudging_from_the_journal_gives_a_byte_identical_verdict(first, tmp_path):
     _, run = first
     alone = tmp_path / run.name

@@ -29,7 +29,6 @@ def pieces(verdict: dict, name: str) -> dict[str, bool | None]:
     return {e["what"].split()[0]: e["agrees"] for e in fault(verdict, name)["evidence"]}
 
 
-@pytest.mark.core
 def test_every_link_impairment_is_verified_and_healed(trial, scenario):
     ended = trial(
         scenario(

@@ -30,6 +30,7 @@ def can_read(user, file):
     return subprocess.run(["cat", file], user=user, group=user, extra_groups=[], check=False).returncode == 0
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("command", "run"), [("run", "*"), ("gate", "*/trials/*")])
 def test_only_the_caller_of_sudo_and_the_node_can_read_its_key(command, run):
     with tempfile.TemporaryDirectory() as name:  # other users cannot enter tmp_path anyway

@@ -28,7 +28,6 @@ def run_locally(trial, tmp_path, groups, **rules):
     return running, running.end().verdict
 
 
-@pytest.mark.core
 @pytest.mark.lab
 def test_stops_on_the_local_driver(trial, tmp_path):
     groups = [

@@ -67,7 +67,6 @@ STARTS = {
 }
 
 
-@pytest.mark.core("kill-crashes once")
 @pytest.mark.parametrize(
     ("fault", "start", "verdicts"),
     [

@@ -7,6 +7,7 @@ from tests.truth.claims.trials import trials
 pytestmark = pytest.mark.long
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("seed", [0, 1])
 def test_claimed_defects_are_violated(seed):
     results = list(trials(seed))

@@ -114,6 +114,7 @@ def test_a_better_verdict_of_a_larger_leak_is_reported():
     assert WORSE_IS_BETTER in dict(broken_properties(misjudged))
 
 
+@pytest.mark.full
 def test_random_runs_give_no_wrong_result():
     assert [one for one in edge_seeds(range(60)).failures if one.broken != INDECISIVE] == []
 
@@ -122,6 +123,7 @@ def test_most_runs_have_the_standard_checks():
     assert sum(random_script(seed).has_standard for seed in range(100)) > 50
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("seed", range(24))
 def test_a_pause_does_not_hide_a_missed_deadline(seed):
     rng = Random(seed)
@@ -157,6 +159,7 @@ FOUND = {
 }
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("seed", FOUND.values(), ids=FOUND)
 def test_runs_that_were_once_misjudged(seed):
     assert not list(broken_properties(simulate(random_script(seed, "own"))))

@@ -101,6 +101,7 @@ def test_fork_at_a_block_holds_and_is_named(run):
     assert "new rules" in {one.check for one in run.verdict().not_checked}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("until", [8, END])
 @pytest.mark.parametrize("failing", ["operation", "transaction"])
 def test_what_never_worked_is_listed_as_not_checked(failing, until):
@@ -124,6 +125,7 @@ def test_new_version_that_rejects_every_block_is_named_by_its_calls(run):
     assert run.outcome() == ("violated", "SSTORE")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("fork", [END, 8, 40])
 def test_changed_refund_is_found_in_receipts_despite_a_fork_elsewhere(run, fork):
     run.executes(lambda _, height: height >= fork, run.is_new, splits=True)
@@ -152,6 +154,7 @@ def test_change_at_a_planned_halt_holds():
     assert run.executes(run.is_new, run.is_new, splits=True).outcome() == ("held",)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("change", [{}, {"contracts": False}, None])
 def test_upgrade_without_contracts_says_that_execution_was_not_compared(change):
     run = Run(0)
@@ -160,6 +163,7 @@ def test_upgrade_without_contracts_says_that_execution_was_not_compared(change):
     assert ("same_execution", "unexamined") in {(one.check, one.cause) for one in run.verdict().not_checked}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("node", "accepted", "missed", "is_excused"),
     [

@@ -12,7 +12,6 @@ from runner.judge.judge import judge
 from runner.predicates.facts.bounds import GRAPH_FACTS
 from runner.predicates.facts.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
-from tests.ci.marks import full_except
 from tests.truth.matrix import situations
 from tests.truth.matrix.cells import HELD, VIOLATED, Cell, cell, matrix
 from tests.truth.matrix.duties import STATES
@@ -72,11 +71,13 @@ def test_simulated_faults_are_verified_and_healed(name):
     assert judge(*simulate_world([healthy])).verdict == "held"
 
 
-@pytest.mark.parametrize("topic", full_except(TOPICS, "chain"))
+@pytest.mark.full
+@pytest.mark.parametrize("topic", TOPICS)
 def test_sampled_cells_get_the_verdict_that_the_manual_promises(topic):
     assert failures(sample(topic)) == ([], [])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("situation", sorted({one.situation.name for one in RULES}))
 def test_rules_get_the_verdict_that_the_manual_promises(situation):
     assert failures(one for one in RULES if one.situation.name == situation) == ([], [])

@@ -11,7 +11,6 @@ import pytest
 
 from runner.judge.judge import judge
 from runner.reports.digest import wording
-from tests.ci.marks import full_except
 from tests.truth.phrases.recording import events_of, journal_of, scenario_of
 from tests.truth.phrases.world import DEFECTS, LIMIT_S, Script
 
@@ -38,9 +37,10 @@ def test_the_ground_truth_knows_every_phrase():
     assert printable == {*Script.of(0).truth(), "linearizable", "same execution", "no dropped transaction"}
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     "seed",
-    full_except(range(ROUNDS * len(DEFECTS)), *range(len(DEFECTS))),
+    range(ROUNDS * len(DEFECTS)),
     ids=lambda seed: f"{seed} {Script.of(seed).defect}",
 )
 def test_a_held_verdict_says_nothing_untrue(seed):
@@ -56,6 +56,7 @@ def test_a_held_verdict_says_nothing_untrue(seed):
         assert verdict.verdict == "violated"
 
 
+@pytest.mark.full
 def test_healthy_networks_hold_and_earn_every_phrase():
     earned = set()
     for script in map(Script.of, HEALTHY):

@@ -50,6 +50,7 @@ def test_a_deadline_between_two_samples_decides_nothing(every_s, seed):
     assert found.verdict == truth
 
 
+@pytest.mark.sampled(20)
 @pytest.mark.parametrize("is_slowed", [False, True])
 def test_a_halt_that_the_samples_prove_too_long_does_not_hold(is_slowed, every_s, seed):
     rng = Random(seed)
@@ -64,6 +65,7 @@ def test_a_halt_that_the_samples_prove_too_long_does_not_hold(is_slowed, every_s
     assert found.verdict == (failure if halted[-1] - halted[0] > 7.7 else "held")
 
 
+@pytest.mark.sampled(7)
 def test_slow_links_never_turn_a_violation_into_a_pass(every_s, seed):
     rng = Random(seed)
     start = SPLIT + 1 + rng.uniform(0.1, 2 * every_s)

@@ -159,6 +159,7 @@ def test_simulation_has_a_test_case_generator_for_each_covered_predicate_and_com
     assert not set(CHECKS) - {generator.name for generator in GENERATORS}
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", CHECKS)
 def test_every_check_holds_in_one_simulated_run_and_is_violated_in_another(name):
     tally = Tally()

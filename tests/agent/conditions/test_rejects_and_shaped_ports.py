@@ -53,6 +53,7 @@ def dial(stage, name, port):
     return None
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("kind", "fields"),
     [("partition", {"shape": "halves"}), ("cut", ONE_WAY), ("cut", {**BOTH_WAYS, "ports": PORT})],

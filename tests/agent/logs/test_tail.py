@@ -162,6 +162,7 @@ def test_a_renamed_file_is_followed_until_the_node_reopens_its_log(log):
     assert log.read() == ["panic"]
 
 
+@pytest.mark.sampled(7)
 @pytest.mark.parametrize("glob", ["", "*"])
 @pytest.mark.parametrize("seed", range(10))
 def test_random_rotation_reports_every_line_once(log, seed, glob):

@@ -43,6 +43,7 @@ def stop(agent, folder, *argv, **settings):
     return agent.event("stopped", node="a")
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("shell", ["sh", pytest.param("bash", marks=pytest.mark.full)])
 @pytest.mark.parametrize(("script", "received"), WRAPPERS.values(), ids=WRAPPERS)
 def test_a_wrapped_program_gets_one_signal_and_finishes(agent, tmp_path, shell, script, received):

@@ -37,6 +37,7 @@ def ok(json_path, op, value):
     return {"place": json_path, "op": op, "value": value}
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize(
     ("fields", "kind", "why"),
     [

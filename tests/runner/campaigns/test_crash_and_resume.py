@@ -7,10 +7,12 @@ from tests.runner.campaigns.reference_model import SearchHistory, SweepHistory, 
 pytestmark = pytest.mark.long
 
 
+@pytest.mark.full
 def test_randomly_crashed_and_resumed_gate_passes_only_if_the_reference_model_also_passes(tmp_path):
     assert {sampled(tmp_path, seed) for seed in range(120)} >= {"launch", "do not launch", "cannot tell"}
 
 
+@pytest.mark.full
 def test_failure_of_any_file_write_never_makes_a_gate_pass_wrongly(tmp_path):
     assert len(list(histories(tmp_path, 1))) > 20
 

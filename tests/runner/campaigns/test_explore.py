@@ -130,6 +130,7 @@ def test_schedule_is_shifted_to_start_at_zero():
     assert [s.at_s for s in from_start([GeneratedStep(0, (), 7), GeneratedStep(1, (), 4)])] == [0, 3]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("bug", "kind"), [("forgets-peers", "partition"), ("crashes-on-clock-jump", "clock")]
 )
@@ -281,6 +282,7 @@ def test_search_targets_every_node_before_it_runs_out_of_schedules():
     assert sorted(plan.occurrences[0].chosen.targets for plan in plans) == [("n1",), ("n2",), ("n3",)]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("unsupported", ["", "it requires root"])
 def test_multi_round_trials_include_leader_faults_and_put_hazardous_faults_in_the_last_round(
     monkeypatch, unsupported

@@ -132,6 +132,7 @@ def found(search):
     return [(f.reason, kinds(f.timeline), f.reproductions) for f in search.findings]
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("rounds", [[[0], [1]], [[1], [2], [0]], [[2, 1, 0]]])
 @pytest.mark.parametrize(
     ("first", "second"), [("linearizable", "up"), ("no_conflict", "no_crash"), ("no_crash", "available")]

@@ -54,6 +54,7 @@ def test_search_first_tries_each_long_outage_as_a_single_fault_on_the_leader(spa
     assert {(step["for"], "'where': 'leader'" in str(step)) for [step] in timelines} == {("40s", True)}
 
 
+@pytest.mark.full
 def test_search_varies_the_faults_per_trial_and_delays_most_power_losses_until_the_network_has_run_a_while(
     space,
 ):

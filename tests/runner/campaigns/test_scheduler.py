@@ -250,6 +250,7 @@ pathlib.Path(sys.argv[1]).write_text(f"healed after {stop.why}, asked {stop.requ
 """
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("number", "why"), [(signal.SIGINT, "SIGTERM"), (signal.SIGTERM, "SIGTERM"), (signal.SIGKILL, "SIGTERM")]
 )

@@ -70,6 +70,7 @@ def trial(project, during=lambda: None):
     return of_run(run.path)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("file", "old", "new", "release"),
     [

@@ -69,6 +69,7 @@ def reimported(exported):
     return loaded(imported.text), imported
 
 
+@pytest.mark.sampled(16)
 @pytest.mark.parametrize("file", WHOLE, ids=lambda f: f"{f.parent.name}-{f.stem}")
 def test_scenario_round_trips_through_export_and_import(file):
     scenario = loaded(file, str(file))
@@ -94,6 +95,7 @@ def test_scenario_round_trips_through_export_and_import(file):
         ]
 
 
+@pytest.mark.sampled(25)
 @pytest.mark.parametrize("file", SCENARIOS, ids=lambda f: f"{f.parent.name}-{f.stem}")
 def test_chaos_toolkit_accepts_the_exported_experiment(file):
     ensure_experiment_is_valid(export(loaded(file, str(file))).experiment)

@@ -182,6 +182,7 @@ ODD = [
 ]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(8))
 def test_mutated_experiment_imports_or_fails_with_a_one_line_error(seed):
     rng = Random(seed)

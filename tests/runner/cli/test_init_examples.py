@@ -11,6 +11,7 @@ from runner.scenario.files import bundled_examples
 pytestmark = pytest.mark.long
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", bundled_examples.names())
 def test_every_copied_example_passes_the_check_command(call, folder, name):
     assert call("init", "--from", name).exit_code == 0

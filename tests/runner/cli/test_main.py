@@ -119,6 +119,7 @@ def test_version_option_prints_the_version(program):
     assert program("--version").stdout == f"seatrial {__version__}\n"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "arguments", [["nothing"], ["run"], ["run", "good.yaml", "--jobs", "0"], ["check", "--what", "x"]]
 )
@@ -166,6 +167,7 @@ def test_unexpected_exception_prints_one_line_unless_debug_mode_is_on(program):
     assert "Traceback" in loud.stderr
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("arguments", [("explain",), ("schema",), ("--help",)])
 def test_broken_stdout_pipe_prints_no_error(program, folder, arguments):
     reading, writing = os.pipe()

@@ -66,6 +66,7 @@ FIELDS = [
 ]
 
 
+@pytest.mark.full
 @CALM
 @given(st.lists(frames, max_size=4), st.randoms(use_true_random=False))
 def test_frames_round_trip_however_the_stream_is_fragmented(sent, rng):

@@ -132,6 +132,7 @@ def mend(simulation: Simulation) -> None:
     )
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(8))
 def test_each_transaction_is_applied_once_under_random_faults(seed):
     rng = random.Random(seed)

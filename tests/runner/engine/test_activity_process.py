@@ -64,6 +64,7 @@ def pid_of(worker: WorkerHarness, hangs: list[Any]) -> int:
     return int(found[0]["output"]["stdout"])
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("number", "name"), [(signal.SIGKILL, "SIGKILL"), (signal.SIGRTMIN + 2, f"signal {signal.SIGRTMIN + 2}")]
 )

@@ -26,6 +26,7 @@ def needs(*gaps, **requirements):
     return {"hosts": hosts, "gaps": list(gaps), "allows_same": False}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("step", "gate_needs", "cause", "gaps"),
     [

@@ -39,6 +39,7 @@ def test_a_step_follows_the_recovery_and_nothing_waits_for_the_deadline(monkeypa
     assert RECOVERY_HOLD_S <= end - last_heal < DEADLINE_S / 2
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("halts_s", "answer"), [(15, "violated"), (39, "violated"), (inf, "held")])
 def test_the_last_recovery_is_watched_until_its_deadline(monkeypatch, tmp_path, halts_s, answer):
     monkeypatch.setitem(SCENARIO, "timeline", SPLITS[:1])
@@ -68,6 +69,7 @@ def test_no_step_follows_a_missed_deadline(monkeypatch, tmp_path):
     assert not [t for t in later if t < end - 1]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("silent_s", "is_extended"), [(0, False), (1000, True)])
 def test_a_host_stall_extends_only_a_recovery_that_fails(monkeypatch, tmp_path, silent_s, is_extended):
     monkeypatch.setitem(SCENARIO, "timeline", SPLITS[:1])
@@ -86,6 +88,7 @@ def test_a_halt_late_in_the_hold_is_followed_to_the_deadline(monkeypatch, tmp_pa
         assert run.when("end")[0] >= healed + DEADLINE_S
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("early", ["", "violated"])
 @pytest.mark.parametrize(("halts_at", "why"), [(9.0, "abort"), (17.0, "plan")])
 def test_a_run_that_ends_at_a_violation_reads_nothing_back(monkeypatch, tmp_path, early, halts_at, why):

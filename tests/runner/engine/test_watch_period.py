@@ -67,6 +67,7 @@ def test_a_lasting_halt_ends_a_trial_that_its_gate_would_prolong(monkeypatch, tm
     assert (violated(verdict), run.live.ended_by) == ([WATCH], "violated")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("resumes_at", "expected"), [(73, "held"), (inf, "violated")])
 def test_an_overload_excuses_only_the_halt_that_ends_with_it(monkeypatch, tmp_path, resumes_at, expected):
     changes = [(40, Flag.HOST_IS_OVERLOADED, True), (70, Flag.HOST_IS_OVERLOADED, False)]

@@ -95,6 +95,7 @@ def test_a_halt_that_ends_with_its_fault_is_a_blind_spot_of_a_recovery_check():
     assert "halt" not in covers(verdict)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("expectations", "limits"),
     [

@@ -80,6 +80,7 @@ def test_what_a_byzantine_node_reports_is_no_counterexample(lie, since):
     assert [one.cause for one in verdict.not_checked].count("byzantine") == 1
 
 
+@pytest.mark.sampled(1)
 @SLOW_BOTH
 @pytest.mark.parametrize(
     ("honest", "check"),

@@ -33,6 +33,7 @@ def always(events, **fields):
     return judge(scenario(expectation), events.events()).expectations[0]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(8))
 def test_random_block_intervals_of_a_proof_of_work_chain_do_not_violate_progress(seed):
     events = journal(poisson(seed, 2.0, 200), 200)

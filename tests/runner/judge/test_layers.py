@@ -48,7 +48,8 @@ def stuck(nodes, at=START):
     return lambda node, t: min(t, at) if node in nodes else t
 
 
-@pytest.mark.parametrize("participants", [True, full(False)])
+@pytest.mark.full
+@pytest.mark.parametrize("participants", [True, False])
 def test_all_expectations_hold_on_a_healthy_network_with_two_layers(participants):
     expect = [*({**AFTER, "that": that} for that in HEALTHY), *({"always": that} for that in SAFE)]
     verdict = Devnet(participants=participants).judged(

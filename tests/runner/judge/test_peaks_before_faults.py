@@ -24,6 +24,7 @@ def readings(rng):
     return peaks + [False] * rng.randint(1 if len(peaks) < 7 else 0, 3)
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("lasts_s", "verdict"), [(1, "held"), (99, "violated")])
 @pytest.mark.parametrize("bound", LIMITS)
 def test_only_a_brief_excess_passes_as_a_peak(bound, lasts_s, verdict):

@@ -70,7 +70,8 @@ def test_missed_slots_predicate_is_unknown_if_its_period_is_longer_than_the_wind
     assert Devnet().result(during="fault", that=missed(0, "3 epochs")) == "unknown"
 
 
-@pytest.mark.parametrize("participant", [1, full(4)])
+@pytest.mark.full
+@pytest.mark.parametrize("participant", [1, 4])
 def test_proposed_predicate_is_violated_if_a_participant_stops_proposing(participant):
     devnet = Devnet(filled=without(participant))
     assert devnet.result(**AFTER, that="proposed") == "violated"
@@ -93,6 +94,7 @@ def test_proposed_predicate_is_unknown_if_the_declared_validator_counts_are_wron
     assert Devnet().result(**AFTER, that={"proposed": {"validators": validators}}) == "unknown"
 
 
+@pytest.mark.full
 def test_validators_are_assigned_to_participants_in_proportion_to_stake():
     groups = {**GROUPS, "cl": {**GROUPS["cl"], "stake": [4, 2, 1, 1]}}
     assert Devnet(groups=groups, filled=without(2)).result(**AFTER, that="proposed") == "held"
@@ -149,7 +151,7 @@ def test_a_slashed_validator_violates_an_expectation_of_zero_slashings():
     assert Devnet(slashed=lambda node, t: t > 50).result(always="slashed == 0") == "violated"
 
 
-@pytest.mark.parametrize("seed", full_except(range(SEEDS), 0, 1))
+@pytest.mark.parametrize("seed", full_except(range(SEEDS), 0))
 def test_proposal_verdicts_never_contradict_the_ground_truth_of_a_random_chain(seed):
     """An outage may make a result unknown, but never wrong."""
     draw = Random(seed)

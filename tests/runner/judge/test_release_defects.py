@@ -78,6 +78,7 @@ def test_a_node_that_never_served_switches_off_its_check(waived, checks):
     assert any("nonce too low" in reason for reason in reasons)
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize(
     ("resumes_at", "speed", "branch", "nodes", "is_lost"),
@@ -160,6 +161,7 @@ def test_only_a_waiver_of_its_step_accepts_a_forced_stop(scope, is_accepted):
     assert ("forced_stop" in verdict.gaps) == verdict.stops[0].overdue != is_accepted
 
 
+@pytest.mark.full
 def test_real_monero_nodes_that_start_with_an_empty_chain_have_lost_it():
     verdict = store.judged(store.files_of("recorded/candidates::monero-without-its-chain", 0))
     causes = (cause for one in verdict["expectations"] for cause in one.get("causes", ()))

@@ -82,6 +82,7 @@ def failed(verdict):
     }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("halt_s", "causes"), [(2, []), (9, ["impaired"])])
 def test_an_outage_under_slow_links_is_not_reported_as_availability(halt_s, causes):
     verdict = verdict_of(lambda t, node: chain(14 if 14 < t < 14 + halt_s else t), models=[SLOW_LINKS])
@@ -93,6 +94,7 @@ def halts_in_split(t, node):
     return chain(14 if 14 < t < 23 else t)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("before", "during", "is_violated"),
     [
@@ -126,6 +128,7 @@ def test_a_healthy_network_holds_and_lists_what_was_not_checked():
     assert not verdict.incidents
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", DEFECTS)
 def test_a_defect_violates_its_standard_check(name):
     facts, check, _ = DEFECTS[name]
@@ -147,11 +150,13 @@ def test_a_lenient_expectation_removes_no_standard_check():
     assert "agree" in failed(verdict_of(DEFECTS["fork"][0], expect=[lenient]))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("deadline", "outcome"), [("15s", "held"), ("4s", "violated")])
 def test_recovery_sets_the_deadline(deadline, outcome):
     assert verdict_of(at_n1(HEAL, forked_head, HEAL + 9), recovery=deadline).verdict == outcome
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("scope", "t", "outcome"),
     [
@@ -203,6 +208,7 @@ def test_a_slow_workload_has_its_baseline_from_the_steady_state(rate, refuses_fr
     assert [one.verdict for one in results if one.name.startswith("full recovery")] == [outcome]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("block_s", "halts_at", "result"),
     [(12, inf, "held"), (12, 85, "open_outage"), (0.5, inf, "held"), (0.5, 100, "open_outage")],
@@ -228,6 +234,7 @@ def test_the_wait_for_the_next_block_of_acknowledgements_is_no_outage(block_s, h
     assert results + [one.cause for one in verdict.not_checked if one.check == "available"] == [result]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("copies", "kinds"), [(0, ["lost_write"]), (1, []), (2, ["duplicate_write"])])
 def test_waived_damage_to_writes_is_still_listed(copies, kinds):
     document = {
@@ -271,6 +278,7 @@ def test_a_pause_that_the_healthy_chain_took_is_no_halt(pause_s, outcome):
 STALLED_DISK = {"syscalls": {"n1": [{"do": "stall", "call": "fsync"}]}}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("state", "lost", "outcome"),
     [

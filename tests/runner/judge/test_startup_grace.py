@@ -89,6 +89,7 @@ def test_startup_grace_period_does_not_extend_the_recovery_deadline():
     assert result(restart(), "up", "after", of="crash", within="30s", hold="1s").verdict == "violated"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("ready", [18.0, 69.0, NEVER])
 @pytest.mark.parametrize(
     ("condition", "unready"),

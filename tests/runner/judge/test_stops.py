@@ -89,6 +89,7 @@ ENDINGS = [
 VERDICTS = {"clean": "held", "interrupted": "held", "crashed": "violated"}
 
 
+@pytest.mark.sampled(10)
 @pytest.mark.parametrize(("ending", "outcome"), ENDINGS, ids=str)
 def test_the_end_of_a_stop_decides_its_outcome_and_the_verdict(ending, outcome):
     verdict = judged(restarted(**ending))
@@ -183,6 +184,7 @@ CHECKS = {
 }
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("defect", CHECKS)
 @pytest.mark.parametrize(("node", "verdict"), [("n2", "unknown"), ("n3", "violated")])
 def test_a_forced_stop_excuses_only_its_own_node(defect, node, verdict):

@@ -468,6 +468,7 @@ print(judge(scenario(after, expect("always", "degree >= 2")), journal.events()).
 """
 
 
+@pytest.mark.full
 def test_judging_the_same_journal_gives_the_same_bytes_in_any_process():
     here = Path(__file__).parent
     paths = {"PYTHONPATH": str(here.parents[2])}

@@ -128,6 +128,7 @@ def test_release_is_not_uninstalled_from_a_namespace_that_seatrial_did_not_creat
     assert helm.uninstall(Namespace(cluster, "prod", 1), "seatrial", 1) == ""
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("requested", "pinned"), [({}, "2.0.0"), ({"chart_version": "^1.0"}, "1.10.0")])
 def test_a_resumed_gate_keeps_its_chart_version(chart, tmp_path, monkeypatch, requested, pinned):
     def versions(pins):

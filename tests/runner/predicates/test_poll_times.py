@@ -118,6 +118,7 @@ def test_recovery_from_a_halt_longer_than_the_period_is_dated_from_its_end():
     assert (found.verdict, found.recovery_s) == ("held", pytest.approx(10, abs=0.6))
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("unit", ["block", "slot"])
 @pytest.mark.parametrize(
     ("that", "within", "empty"),

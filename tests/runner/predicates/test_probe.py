@@ -126,6 +126,7 @@ def test_pending_request_does_not_extend_the_validity_of_the_last_response(phase
     assert verdict(add_replies(network(until=16.0), 1.3, 16.0)).verdict == "held"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("takes", [0.1, 0.9, 2.0, 4.0])
 @pytest.mark.parametrize("phase", ["during", "after", "always"])
 def test_consistently_slow_probe_can_satisfy_every_window_type(phase, takes):

@@ -71,6 +71,7 @@ class Tags(HTMLParser):
         self.found.append((tag, dict(attrs)))
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", [name for release, name in RUNS if release == RUNS[0][0]])
 def test_every_stored_run_renders_a_report_with_its_reasons_and_faults(stored, name):
     scenario, events, verdict = stored(name)

@@ -63,6 +63,7 @@ def usual(suite, rules=PragueVM):
     return machine(rules).results(suite)
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("rules", [IstanbulVM, PragueVM])
 @pytest.mark.parametrize("suite", [one for one in SUITES if one not in SLOW])
 def test_suite_fits_its_gas_and_repeats_its_results(suite, rules):
@@ -129,6 +130,7 @@ def with_opcode(monkeypatch, name, change):
     monkeypatch.setitem(opcodes, OPCODES[name], changed)
 
 
+@pytest.mark.sampled(15)
 @pytest.mark.parametrize(
     "name", [one for one in OPCODES if not re.fullmatch(r"CLZ|STOP|INVALID|(DUP|SWAP)(1?[2-5]|[6-9])", one)]
 )

@@ -58,6 +58,7 @@ def test_forged_verdict_is_detected_from_the_journal_even_if_all_hashes_match(fo
     assert verify(folder, "--no-judge")[0] == 0
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("old", "new", "found"),
     [

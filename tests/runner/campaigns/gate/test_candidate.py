@@ -85,6 +85,7 @@ def generated_groups(rng):
     return groups
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("seed", range(5))
 def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
     groups = generated_groups(random.Random(seed))
@@ -122,6 +123,7 @@ def test_every_kind_of_fault_meets_the_candidate(tmp_path, seed):
         assert [step.kind for step in previous.timeline] == kinds
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "nodes",
     [

@@ -107,6 +107,7 @@ def test_covers_rule_in_a_gate_file_accepts_only_known_defects(tmp_path):
     assert "unknown defect 'hlat'" in problem.message
 
 
+@pytest.mark.full
 @pytest.mark.parametrize(("defect", "code"), [("conflict", 0), ("crash", 1)])
 def test_verify_command_recomputes_blind_spots_instead_of_trusting_the_stored_verdict(
     folder, verify, capsys, monkeypatch, defect, code

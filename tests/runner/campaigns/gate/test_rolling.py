@@ -29,6 +29,7 @@ SEVERAL_VERSIONS = [
 ]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("nodes", [COMPLETE["nodes"], SEVERAL_VERSIONS])
 def test_every_graceful_stop_takes_one_node_if_the_network_skips_restart_all(tmp_path, nodes):
     loaded = standard_on(tmp_path, COMPLETE | {"nodes": nodes, "skip": {"restart-all": "needs an operator"}})

@@ -8,6 +8,7 @@ from tests.recorded import store
 pytestmark = pytest.mark.long
 
 
+@pytest.mark.full
 def test_the_waiver_for_a_power_loss_does_not_excuse_the_upgrade(tmp_path):
     files = store.files_of("recorded/runs::geth-power-loss", 0)
     runs = [_Run(tmp_path / version, files["scenario.yaml"]) for version in ("candidate", "previous")]

@@ -77,6 +77,7 @@ def test_every_released_step_can_be_waived(tmp_path):
     assert covered["clock-skew"]["skew"] == {"skew", "skew-candidate"}
 
 
+@pytest.mark.full
 def test_each_file_injects_by_itself_what_it_does_in_the_gate(tmp_path):
     nodes = [NODES | {"group": "voters", "stake": [1, 1, 3, 1]}, NODES | {"group": "more", "names": "m"}]
     loaded = standard_on(tmp_path, COMPLETE | {"nodes": nodes})

@@ -120,6 +120,7 @@ def mistake(answer, chains, before, nodes, lag):
     return ""
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("lag", [1, 3])
 @pytest.mark.parametrize("speed", [(0, 0, 0, 1), (0, 1, 2), (3, 4, 5, 6)], ids=["slow", "quick", "fast"])

@@ -26,6 +26,7 @@ def check_scenario(phase, within="6s"):
 PHASES = [("before", 8), ("during", 23), ("after", 40)]
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("phase", "called"), PHASES)
 @pytest.mark.parametrize(
     ("synced", "result"),
@@ -66,6 +67,7 @@ def test_live_check_is_unknown_if_its_fault_is_unverified(phase, called):
     assert "no evidence that 'split' took effect" in result.reason
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("origin", ["fault", None], ids=["current", "released"])
 @pytest.mark.parametrize("called", [35.2, 40, 50, 70])
 @pytest.mark.parametrize(("needs_s", "result"), [(4, "held"), (9, "violated")])

@@ -63,6 +63,7 @@ def end_of_run(scenario, events):
     raise AssertionError("the run never ends")
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("fork", [TIP - 1, TIP])
 @pytest.mark.parametrize(("depth", "result"), [(0, "held"), (1, "held"), (2, "held"), (99, "violated")])
 def test_the_run_outlasts_a_tie(fork, depth, result):

@@ -62,6 +62,7 @@ def test_nodes_without_a_log_are_not_checked(run):
     assert "panics" in {one.check for one in verdict.not_checked}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("line", [SYNC, PANIC, "level=fatal msg=x\n"])
 @pytest.mark.parametrize("t", [1.0, HEAL + 2, END - 0.1])
 def test_a_report_is_a_crash_at_any_time(run, t, line):
@@ -86,6 +87,7 @@ def gap(t, node="n1", cause="truncated", **fields):
     return "log_gap", t, {"node": node, "from": t - 0.5, "cause": cause, **fields}
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "unread",
     [

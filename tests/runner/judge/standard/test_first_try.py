@@ -47,6 +47,7 @@ def suggested_waiver(text):
     return yaml.safe_load(re.search(r"waive: \[.*?\]", text)[0])
 
 
+@pytest.mark.sampled(5)
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("share", [0, 0.05, 0.3, 0.5])
 def test_a_connection_for_each_request_switches_off_one_check(seed, share):
@@ -142,6 +143,7 @@ def test_the_interval_is_learned_however_fast_the_polls_are(every_s):
         assert i * every_s < 3.5 or estimator.is_established(i * every_s + 0.5)
 
 
+@pytest.mark.full
 def test_deadlines_from_random_blocks_are_close_to_each_other():
     def deadline_s(seed):
         rng = random.Random(seed)

@@ -50,6 +50,7 @@ def with_replicas(node, due):
     return SERVED if node == "n1" else REFUSED
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("answer", [healthy, with_replicas])
 @pytest.mark.parametrize(("rate", "most_s"), [(1, 17), (3, 8.5), (10, 8)])
 def test_the_next_step_follows_a_hold_without_a_failed_request(rate, most_s, answer):
@@ -59,6 +60,7 @@ def test_the_next_step_follows_a_hold_without_a_failed_request(rate, most_s, ans
     assert first_recovery(rate, followed.events()) == "held"
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("rate", [1, 10])
 @pytest.mark.parametrize("failure", [REFUSED, ("unknown", "timeout")])
 def test_a_node_that_fails_every_other_request_has_not_recovered(rate, failure):

@@ -94,6 +94,7 @@ def test_hashes_show_a_new_chain_that_grows_as_fast_as_a_replay(seed):
     assert "no_conflict" in failed(verdict(seed, "races ahead"))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     "variant", [{"placeholder": 0}, {"crashes_again": "late"}, {"crashes_again": "at once"}], ids=str
 )

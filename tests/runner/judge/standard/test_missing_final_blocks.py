@@ -108,6 +108,7 @@ def test_nodes_that_may_resume_may_skip_blocks_unless_all_do(seed, nodes, lost_a
     assert outcome(seed, hole(5), nodes, waive=RESUMING)[0] == set(lost_at)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("other_at", [None, 4.1, 22.1])
 @pytest.mark.parametrize(
     ("scope", "is_waived"),
@@ -125,6 +126,7 @@ def test_a_waiver_does_not_excuse_a_block_that_another_step_took(seed, other_at,
     assert outcome(seed, hole(5), ["n1"], other_at=other_at, waive=waiver)[0] == {"n1"}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize(
     ("other", "other_at"), [("n1", 14.4), ("n3", 14.4), ("n3", 14.9), ("n3", 15.4), ("n1", 9.6)]
 )
@@ -185,6 +187,7 @@ def test_a_later_kill_does_not_excuse_a_hole_far_below_the_last_final_block(seed
     assert no_rollback(seed, hole(20), ["n1"], rate=4, lost_at=19.2, **excused_kill)[0].verdict == "unknown"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("rate", [0.1, 0.3, 1, 4, 30])
 def test_a_kill_excuses_only_blocks_that_the_node_served_until_then(seed, rate, excused_kill):
     rng = Random(seed)
@@ -229,6 +232,7 @@ def test_later_misses_do_not_hide_a_hole_that_a_poll_met(seed, rate, later_misse
     assert outcome(seed, lacks, ["n1"], rate=rate, lost_at=0, killed=["n2"]) == ({"n1"}, False)
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("rate", [1, 4, 30, 200])
 @pytest.mark.parametrize("lag_s", [0, 2])
 @pytest.mark.parametrize("hole_s", [0, 2])
@@ -290,6 +294,7 @@ def test_a_killed_node_may_resume_from_a_snapshot_without_its_block(seed, rate, 
     assert outcome(seed, lacks, ["n1"], rate=rate, first=100, **steps) == (set(), False)
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("rate", [1, 4, 30])
 @pytest.mark.parametrize("killed", [("n1",), ALL])
 def test_a_skipped_block_is_neither_replaced_nor_a_conflict(seed, rate, killed, tmp_path):

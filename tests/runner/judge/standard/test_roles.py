@@ -92,6 +92,7 @@ def test_a_lottery_shows_a_silent_validator_in_the_end():
     assert failed(verdict) == {"proposes"}
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize(
     ("t", "line", "is_crash"),
     [

@@ -110,6 +110,7 @@ def forked(node, since):
     return facts
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("step", "facts", "outcome"),
     [

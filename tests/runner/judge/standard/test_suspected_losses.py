@@ -33,11 +33,13 @@ def safety(result):
     return found.get("no rollback"), found.get("no conflict"), is_suspected
 
 
+@pytest.mark.sampled(1)
 def test_one_other_head_may_be_an_orphan_but_two_prove_the_loss(kept):
     assert safety(verdict(kept, other_heads=[45])) == ("unknown", "unknown", True)
     assert safety(verdict(kept, other_heads=[45, 46])) == ("violated", "violated", False)
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("derived", [{"idle": True}, {"unreported": ["nodes.finalized"]}], ids=str)
 def test_the_suspicion_stands_although_the_steady_state_showed_no_new_final_block(kept, derived):
     assert safety(verdict(kept, derived=derived)) == ("unknown", "unknown", True)

@@ -54,6 +54,7 @@ def rollback_result(verdict):
     return next(one for one in verdict.expectations if one.name == "no rollback")
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("killed", [["n1"], NODES])
 @both_presets
 def test_killed_nodes_may_regain_their_blocks(preset, killed):
@@ -83,6 +84,7 @@ DEFECTS = {
 }
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", DEFECTS)
 @both_presets
 def test_any_other_rollback_is_damage(preset, name):
@@ -104,6 +106,7 @@ def test_other_presets_and_explicit_expectations_allow_no_rollback(preset):
         assert [one.kind for one in damage_in(verdict)] == ["rollback"]
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(
     ("killed", "follower", "delay_s", "is_damage"),
     [("cl1", "el1", 4, False), ("cl1", "el1", 16, True), ("cl1", "el2", 4, True), ("el1", "cl1", 4, True)],

@@ -39,6 +39,7 @@ def replacing(first, at=20.2):
     return lambda node, height, t: f"{'new' if t > at and height >= first else 'old'}{height}"
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("rate", [1, 2])
 @pytest.mark.parametrize("depth", [0, 1, 2, 3, 7, 12, 18])
 def test_a_reorg_of_all_nodes_is_traced_to_the_common_ancestor(depth, rate):
@@ -71,6 +72,7 @@ def audited(chains, delay_s):
     return chains
 
 
+@pytest.mark.sampled(9)
 @pytest.mark.parametrize("at", [18.7, 19.2, 19.7, 20.1])
 @pytest.mark.parametrize("depth", [1, 2, 3, 7, 30])
 @pytest.mark.parametrize("lead", [0, 2])
@@ -283,6 +285,7 @@ def ending_with(*args, **options):
     return claim_ending_with(*args, **options).verdict
 
 
+@pytest.mark.sampled(3)
 @pytest.mark.parametrize("that", ["reorg_depth <= 10", "fork_depth <= 10", {"not": "reorg_depth > 10"}])
 @pytest.mark.parametrize(
     ("reorgs", "untraced", "traced"),
@@ -306,6 +309,7 @@ def test_the_last_audit_measures_a_reorg_that_the_last_sample_shows_only_as_a_hi
     assert ending_with({20.2: depth}, "reorg_depth <= 10", is_traced=True, lookup_every_s=1) == verdict
 
 
+@pytest.mark.sampled(9)
 @pytest.mark.parametrize("depth", [2, 7, 16, 30, 39])
 @pytest.mark.parametrize("rounds_before", range(8))
 def test_a_reorg_during_the_last_audit_is_unseen_or_keeps_its_depth(depth, rounds_before):
@@ -335,6 +339,7 @@ def test_a_node_is_undecided_if_the_last_audit_finds_a_reorg_that_it_cannot_meas
     assert {node.verdict for node in claim.nodes.values()} == {"unknown"}
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("seed", seeds(30))
 def test_routine_reorgs_do_not_excuse_a_deep_one_at_the_end_of_a_run(seed):
     rng = Random(seed)

@@ -41,6 +41,7 @@ def restarted(seed, lost_final, report=lambda height, digest: (height, digest), 
     return {result(chains, {check: "finalized"}) for check in ("never_back", "no_conflict")}
 
 
+@pytest.mark.sampled(6)
 @pytest.mark.parametrize("lost_final", [1, 3])
 def test_a_replaced_final_block_is_a_rollback_and_a_conflict(seed, lost_final):
     assert restarted(seed, lost_final) == {VIOLATED}
@@ -58,6 +59,7 @@ REPORTS = {
 }
 
 
+@pytest.mark.sampled(8)
 @pytest.mark.parametrize("report", REPORTS)
 def test_losing_all_blocks_above_the_final_one_is_neither(seed, report):
     assert VIOLATED not in restarted(seed, 0, REPORTS[report])

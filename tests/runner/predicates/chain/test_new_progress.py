@@ -40,6 +40,7 @@ def result(journal, phase, that, **options):
     return found
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("wipe", [False, True])
 @pytest.mark.parametrize(("replay_s", "verdict"), [(2, "held"), (6, "held"), (500, "violated")])
 @pytest.mark.parametrize(
@@ -125,6 +126,7 @@ def test_starting_nodes_are_no_healthy_quorum(resumes_s, verdict):
     assert result(journal, "always", AVAILABLE).verdict == verdict
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize(("halted", "verdict"), [((), "held"), (EL, "violated"), (CL, "violated")])
 def test_availability_needs_new_blocks_in_every_layer(halted, verdict):
     devnet = Devnet(head_at=lambda node, t: min(t, START) if node in halted else t)

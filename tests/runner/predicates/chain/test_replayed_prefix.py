@@ -41,6 +41,7 @@ def replay(rng, defect):
     return chains.follow(Journal(World(list(chains.names)), 55).kill(KILLED, BACK, ["n1"]).events())
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("defect", [None, "hole", "stuck", "starts over"])
 def test_only_a_block_that_never_returns_is_lost(defect):
     checks = expect("always", "prefix_intact"), expect("after", "prefix_intact", of="crash", within="25s")

@@ -50,6 +50,7 @@ def loaded(condition, phase="always", network=NETWORK, **more):
     return load(document)
 
 
+@pytest.mark.sampled(10)
 @pytest.mark.parametrize("phase", ["after", "always"])
 @pytest.mark.parametrize(
     ("bound", "value", "verdict"),
@@ -90,6 +91,7 @@ def test_the_baseline_of_a_counter_is_its_last_value(fact, halts, verdict):
     assert result(run, f"{fact} > before").verdict == verdict
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("start", [24, 26, 29, 31])
 @pytest.mark.parametrize("bound", ["x <= 110% of before", "x >= 90% of before"])
 @pytest.mark.parametrize(("leak", "verdict"), [(0, "held"), (40, "violated")])

@@ -30,6 +30,7 @@ def every_nth(n, outcome, rate=10):
     return lambda node, t: outcome if round((t + HEALED_AT) * rate) % n == 0 else OK
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("rate", [6.0, 30.0])
 @pytest.mark.parametrize("latency", ["300%", "500ms"])
 @pytest.mark.parametrize("phase", ["after", "always"])
@@ -64,6 +65,7 @@ def test_another_node_may_take_over_the_role_of_the_leader(follower, leaders, ve
     assert result.verdict == verdict, result.reason
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("percentile", [50, 95])
 @pytest.mark.parametrize("phase", ["after", "always"])
 @pytest.mark.parametrize("follower", [REFUSED, ("ok", 80.0)])
@@ -116,6 +118,7 @@ def test_a_distant_node_does_not_lend_its_baseline_to_a_node_that_became_slow():
     assert [node for node, own in result.nodes.items() if own.verdict == "violated"] == ["n3"]
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("each", [False, True])
 @pytest.mark.parametrize("latency", ["300%", "500ms"])
 @pytest.mark.parametrize(

@@ -41,6 +41,7 @@ def test_recovery_is_immediate_if_service_never_stopped(rate):
     assert result.recovery_s <= SAMPLE_S
 
 
+@pytest.mark.sampled(9)
 @pytest.mark.parametrize("rate", RATES)
 @pytest.mark.parametrize("share", ["40%", "90%", "100%"])
 @pytest.mark.parametrize("failure", FAILURES)
@@ -53,6 +54,7 @@ def test_recovery_time_is_the_end_of_the_outage(outage_s, failure, share, rate):
     assert {node.recovery_s for node in result.nodes.values()} == {result.recovery_s}
 
 
+@pytest.mark.sampled(4)
 @pytest.mark.parametrize("rate", RATES)
 @pytest.mark.parametrize("failure", FAILURES)
 @pytest.mark.parametrize("outage_s", [9.1, 14.0, 99.0])
@@ -60,6 +62,7 @@ def test_outage_that_outlasts_the_deadline_is_violated(outage_s, failure, rate):
     assert recovery(outage_until(outage_s, FAILURES[failure]), rate=rate).verdict == "violated"
 
 
+@pytest.mark.sampled(2)
 @pytest.mark.parametrize("rate", RATES)
 @pytest.mark.parametrize(
     "fails",
@@ -131,6 +134,7 @@ def test_second_outage_between_two_samples_restarts_the_hold():
     assert result.recovery_s >= 3.35
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("that", ["serves", ["connected", "serves"]], ids=["alone", "in a list"])
 @pytest.mark.parametrize(
     ("rate", "slow_from", "slow_until"), [(1.0, 15.5, 99), (1.5, 16.5, 99), (1.0, 14, 18), (2.0, 12, 15)]

@@ -87,6 +87,7 @@ def test_very_deep_definition_chain_is_rejected(forward):
     assert any("levels" in line or "deep" in line for line in problem_texts(text))
 
 
+@pytest.mark.sampled(1)
 @pytest.mark.parametrize("forward", [True, False])
 def test_long_step_dependency_chain_loads_without_errors(forward):
     lines = [f"{{at: end of k{i - 1}, for: 1s, kill: n1, name: k{i}}}" for i in range(1, 2000)]
@@ -262,6 +263,7 @@ def _change(value, rng):
     return rng.choice(odd)
 
 
+@pytest.mark.full
 @given(st.integers(0, len(SAMPLES) - 1), st.integers(0, 2**32))
 @settings(max_examples=300, deadline=None)
 def test_loader_returns_either_errors_or_a_scenario_if_value_types_are_randomly_changed(which, seed):
