@@ -14,6 +14,7 @@ from runner.campaigns.explore.search_space import SearchSpace
 from runner.campaigns.gate import baselines, state
 from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.gate_file import read_gate
+from tests.ci.marks import full_except
 from tests.released.test_released import HERE, RELEASES, called
 from tests.runner.campaigns.builders import put
 from tests.runner.campaigns.reference_model import KillTrials
@@ -41,7 +42,6 @@ def stored(tmp_path):
     return unpack("655a1e8", tmp_path)
 
 
-@pytest.mark.sampled(4)
 @pytest.mark.parametrize(("release", "kind"), CAMPAIGNS)
 def test_summary_and_report_read_the_campaigns_of_each_release(release, kind, tmp_path, capsys):
     stored = unpack(release, tmp_path)
@@ -104,8 +104,7 @@ def test_a_gate_with_trial_records_can_serve_as_a_baseline(tmp_path):
     assert decide(gate, state.load(folder).history.results, baseline).answer == "launch"
 
 
-@pytest.mark.sampled(1)
-@pytest.mark.parametrize("release", RELEASES[1:])
+@pytest.mark.parametrize("release", full_except(RELEASES[1:], RELEASES[-1]))
 def test_the_signed_gate_of_each_release_keeps_its_decision_and_verifies(release, tmp_path):
     stored = unpack(release, tmp_path)
     (folder,) = (stored / "gate").iterdir()

@@ -9,13 +9,13 @@ from runner.campaigns.gate.gate_file import read_gate
 from runner.networks.drivers import nodes_of
 from runner.plan.planner import make
 from runner.scenario import load
+from tests.ci.marks import full_except
 from tests.released.test_released import HERE, RELEASES
 
 pytestmark = pytest.mark.long
 
 
-@pytest.mark.sampled(1)
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", full_except(RELEASES, RELEASES[-1]))
 def test_every_shipped_scenario_loads_and_can_be_planned(release, tmp_path):
     with tarfile.open(HERE / "scenarios.tar.xz") as archive:
         archive.extractall(tmp_path, [one for one in archive if one.name.startswith(release)])
