@@ -228,7 +228,7 @@ def _require_candidate(loaded_gate: LoadedGate) -> None:
     scenario = next(iter(loaded_gate.scenarios.values()))  # the standard gate has only one network
     versions = Traits(scenario).last_versions
     for problem in program_lookup.missing_candidates(scenario.network, versions, Path(scenario.folder)):
-        raise InputError(f"{scenario.network.file}: {problem}; build it, or correct its name")
+        raise InputError(f"{scenario.network.file}: {problem}")
 
 
 def _announce_refusal(

@@ -60,7 +60,10 @@ def missing_candidates(network: Network, versions: Mapping[str, str], folder: Pa
         version = group.versions[name := versions[group.name]]
         is_known = version.run and "$" not in version.run[0] and "PATH" not in {*group.env, *version.env}
         if is_known and version.run[0] not in needs and not _exists(version.run[0], folder):
-            yield f"version '{name}' of '{group.name}' runs '{version.run[0]}', which was not found"
+            yield (
+                f"version '{name}' of '{group.name}' runs '{version.run[0]}', which was not found; "
+                "build it, or correct its name"
+            )
 
 
 def _exists(program: str, folder: Path) -> bool:

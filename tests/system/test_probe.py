@@ -65,6 +65,16 @@ workload: {send: {http: /kv/$key, method: PUT, ports: {api: 8000}}}
     assert [request["status"] for request in blocks] == [None, None, 200, 200]
 
 
+def test_probe_warns_about_a_candidate_that_does_not_exist(tmp_path):
+    (file := tmp_path / "network.yaml").write_text(
+        "driver: local\nnodes: {count: 1, run: [sleep, 600], versions: {new: {run: [no-such-node]}}}\n"
+        "observe: {command: [echo, 'height: 1'], facts: {height: height}}\n"
+    )
+    done = seatrial("probe", str(file), "--json", "--allow-exec", within_s=280)
+    assert done.code == 0, done
+    assert sum("no-such-node" in text for text in json.loads(done.out)["advice"]) == 1
+
+
 def test_probe_explains_scenario_mistakes_without_revealing_credentials(scenario, monkeypatch):
     monkeypatch.setenv("PROBE_TOKEN", SECRET)
     file = scenario(BROKEN, network=mock_node.nodes("echo", "lose", count=2))

@@ -56,6 +56,7 @@ class GateCommands:
                 "run",
                 RunDirectory(self.folder / TRIALS / violated.run).scenario,
                 seed=violated.seed,
+                fail_early=True,
                 keep_on_violation=True,
                 allow_exec=self.options.get("allow_exec"),
             )

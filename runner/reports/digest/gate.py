@@ -151,12 +151,20 @@ def trial_items(trial: Record, folder: Path | None, previous: Path | None = None
     if verdict := _stored_verdict(trial, folder):
         items = run_digest(verdict, log_quotes(verdict, _run_folder(trial, folder), previous)).items
         is_violated = trial["verdict"] == "violated"
-        return [
-            one for one in items if one.mark in ((Mark.FAILED, Mark.WARNING) if is_violated else _FAILURES)
-        ]
+        marks = (Mark.FAILED, Mark.WARNING) if is_violated else _FAILURES
+        return _with_unread_writes([one for one in items if one.mark in marks], verdict)
     mark = Mark.FAILED if trial["verdict"] == "violated" or trial.get("left_unwell") else Mark.UNKNOWN
     reasons = ["it left the network unhealthy"] if trial["verdict"] == "held" else trial["reasons"]
     return [Item(mark, reason) for reason in reasons[:MAX_STATEMENTS]]
+
+
+def _with_unread_writes(items: list[Item], verdict: Record) -> list[Item]:
+    """Say that a stale read may be a lost write, if the trial could not tell them apart."""
+    results = {(row["verdict"], one) for row in verdict["expectations"] for one in row.get("conditions", ())}
+    if not {("violated", "no_stale_read"), ("unknown", "nothing_lost")} <= results:
+        return items
+    unread = Detail("also", ["writes may be lost for good: the trial has no complete read-back"])
+    return [*(replace(one, details=[*one.details, unread]) for one in items[:1]), *items[1:]]
 
 
 def _run_folder(trial: Record, folder: Path | None) -> Path | None:

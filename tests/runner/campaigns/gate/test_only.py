@@ -70,7 +70,8 @@ def test_a_refusal_prints_the_commands_that_repeat_its_failure():
     commands = advice(standard, decision := decide(standard, trials), trials)
     assert {key: " ".join(shlex.split(text)[1:]) for key, text in commands.items()} == {
         "only": "gate gate.yaml --param new=./node --only a --only b --allow-exec",
-        "keep": "run runs/g/trials/run-1/scenario.yaml --seed 7 --keep-on-violation --allow-exec",
+        "keep": "run runs/g/trials/run-1/scenario.yaml --seed 7 --fail-early --keep-on-violation "
+        "--allow-exec",
     }
     data = folder.to_json(standard, decision, trials, is_over=True) | {"to_investigate": commands}
     assert all(text in render_text(data, directory="runs") for text in commands.values())

@@ -17,7 +17,7 @@ from runner.judge.verdict.node_versions import versions_at
 from runner.judge.verdict.remedies import fitted
 from runner.records.blind_spots import Incident
 from runner.reports.digest.gaps import undecided
-from runner.reports.digest.gate import gate_digest
+from runner.reports.digest.gate import gate_digest, trial_items
 from runner.reports.digest.model import Mark
 from runner.reports.digest.omissions import pooled
 from runner.reports.digest.run import run_digest
@@ -29,6 +29,7 @@ from runner.reports.text_table import table_lines
 from runner.scenario import load
 from tests.builders.formats import OWN_CHECKS_YAML
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from tests.builders.workload_events import Load
 from tests.runner.campaigns.builders import gate, results
 
 NETWORK = "seatrial: 2\nnetwork: {driver: local, nodes: {count: 4, use: devnet}}\n"
@@ -98,6 +99,20 @@ def crashed(node, line):
         "exited", 10.0, node=node, pid=1, code=2, expected=False, text=line
     )
     return judge(scenario(expect("always", "no_crash")), journal.events())
+
+
+@pytest.mark.parametrize("is_read_back", [True, False])
+def test_a_gate_warns_that_a_stale_read_may_be_a_loss_unless_the_writes_were_read_back(
+    is_read_back, tmp_path
+):
+    journal = Load(names(3), until=18.0, seeks=is_read_back).write(Journal(World(names(3)), 20))
+    journal.add("read", 10.0, load="payments", node="n1", there={"1": "0-11"}, missing={"2": "17"})
+    checks = expect("always", "no_stale_read"), expect("always", "nothing_lost", name="kept")
+    verdict = judge(scenario(*checks), journal.events())
+    (run := tmp_path / "trials/run-1").mkdir(parents=True)
+    (run / "verdict.json").write_text(verdict.to_text())
+    (item,) = trial_items({"run": "run-1", "verdict": "violated", "reasons": verdict.reasons}, tmp_path)
+    assert ("also" in dict(item.details)) != is_read_back
 
 
 def test_every_output_of_a_gate_gives_each_distinct_failure_once_and_that_of_a_replaced_trial(tmp_path):
