@@ -28,7 +28,6 @@ NETWORKS = {
 }
 
 
-@pytest.mark.sampled(1)
 @pytest.mark.parametrize("name", NETWORKS)
 def test_the_planned_faults(tmp_path, name, snapshot):
     network, params = NETWORKS[name]

@@ -44,7 +44,6 @@ def test_a_pass_has_at_most_12_lines(runs, snapshot):
     assert "\n".join(texts) == snapshot
 
 
-@pytest.mark.sampled(4)
 @pytest.mark.long
 @pytest.mark.parametrize("bug", BUGS)
 def test_a_planted_bug_has_at_most_20_lines_with_the_failing_nodes(bug, runs, snapshot):
