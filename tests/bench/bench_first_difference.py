@@ -29,6 +29,7 @@ def first_failure(folder: Path, options: list[str], program: str) -> tuple[float
     """Return the seconds until the first trial ended and until a failure was printed, and that failure."""
     network = yaml.safe_load(NETWORK.read_text())
     network["nodes"]["versions"]["new"]["run"] += options
+    network["nodes"]["versions"]["new"]["config_only"] = True
     (folder / "network.yaml").write_text(yaml.safe_dump(network, sort_keys=False))
     command = [Path(sys.executable).with_name("seatrial"), "gate", "--network", "network.yaml"]
     command += ["--param", f"old={program}", "--param", f"new={program}"]
