@@ -160,11 +160,13 @@ def trial_items(trial: Record, folder: Path | None, previous: Path | None = None
 
 def _with_unread_writes(items: list[Item], verdict: Record) -> list[Item]:
     """Say that a stale read may be a lost write, if the trial could not tell them apart."""
-    results = {(row["verdict"], one) for row in verdict["expectations"] for one in row.get("conditions", ())}
-    if not {("violated", "no_stale_read"), ("unknown", "nothing_lost")} <= results:
-        return items
-    unread = Detail("also", ["writes may be lost for good: the trial has no complete read-back"])
-    return [*(replace(one, details=[*one.details, unread]) for one in items[:1]), *items[1:]]
+    unknown = (row for row in verdict["expectations"] if row["verdict"] == "unknown")
+    if any("nothing_lost" in row.get("conditions", ()) for row in unknown):
+        unread = Detail("also", ["writes may be lost for good: the trial has no complete read-back"])
+        for number, (row, *_) in enumerate(distinct_violations(verdict)):  # their items come first
+            if any(one.condition == "no_stale_read" for one in causes_of(row)):
+                items[number] = replace(items[number], details=[*items[number].details, unread])
+    return items
 
 
 def _run_folder(trial: Record, folder: Path | None) -> Path | None:

@@ -105,14 +105,17 @@ def crashed(node, line):
 def test_a_gate_warns_that_a_stale_read_may_be_a_loss_unless_the_writes_were_read_back(
     is_read_back, tmp_path
 ):
-    journal = Load(names(3), until=18.0, seeks=is_read_back).write(Journal(World(names(3)), 20))
+    world = World(names(3), facts=lambda t, node: chain(t % 15))  # going back is the more serious failure
+    journal = Load(names(3), until=18.0, seeks=is_read_back).write(Journal(world, 20))
     journal.add("read", 10.0, load="payments", node="n1", there={"1": "0-11"}, missing={"2": "17"})
-    checks = expect("always", "no_stale_read"), expect("always", "nothing_lost", name="kept")
+    checks = [expect("always", one, name=one) for one in ("no_stale_read", "nothing_lost")]
+    checks.append(expect("always", {"never_back": "finalized"}, name="forward"))
     verdict = judge(scenario(*checks), journal.events())
     (run := tmp_path / "trials/run-1").mkdir(parents=True)
     (run / "verdict.json").write_text(verdict.to_text())
-    (item,) = trial_items({"run": "run-1", "verdict": "violated", "reasons": verdict.reasons}, tmp_path)
-    assert ("also" in dict(item.details)) != is_read_back
+    items = trial_items({"run": "run-1", "verdict": "violated", "reasons": verdict.reasons}, tmp_path)
+    warned = {one.text: "also" in dict(one.details) for one in items}
+    assert warned == {"forward": False, "no_stale_read": not is_read_back}
 
 
 def test_every_output_of_a_gate_gives_each_distinct_failure_once_and_that_of_a_replaced_trial(tmp_path):
