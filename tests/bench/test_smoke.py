@@ -27,7 +27,7 @@ SMALL = {
     "election": "--times 1 --crashes 1",
     "explore": "forgets-peers --budget 1 --jobs 1",
     "fault_rate": "1 --mix short",
-    "first_difference": "heartbeats",
+    "first_difference": "log",
     "first_node": "--times 1",
     "graph": "100",
     "jobs": "--trials 2 --only auto",
