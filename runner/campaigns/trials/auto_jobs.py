@@ -74,7 +74,8 @@ class _Trial:
     crowd: int = 1
     """The most trials that have run at once during this one, including itself."""
     cpu_s: float = 0.0
-    recent_cores: deque[float] = field(default_factory=lambda: deque(maxlen=3))
+    recent_cores: deque[float] = field(default_factory=lambda: deque(maxlen=5))
+    """Long enough to outvote the burst of read calls that precedes the steady state in a comparison."""
     memory: int = 0
     tree: Usage | None = None
     steady: tuple[float, float] | None = None

@@ -26,12 +26,12 @@ GIB = 2**30
 
 
 class Machine:
-    """A host on which each trial is steady after 2 s, and uses the (cores, GiB) that ``costs`` gives."""
+    """A host on which each trial is steady after ``steady_s``, and uses the (cores, GiB) that ``costs`` gives."""
 
-    def __init__(self, folder, costs, *, cpus=8, cores=8, memory=64, foreign=0, containers=False):
+    def __init__(self, folder, costs, *, cpus=8, cores=8, memory=64, foreign=0, containers=False, steady_s=2):
         self.folder, self.costs, self.cpus, self.cores = folder, costs, cpus, cores
         self.memory, self.foreign, self.containers = memory * GIB, foreign, containers
-        self.now, self.idle, self.trials = 0, 0, {}
+        self.now, self.idle, self.trials, self.steady_s = 0, 0, {}, steady_s
         self.auto = AutoJobs({s: s for s in costs}, containers=containers, host=self, clock=lambda: self.now)
 
     def idle_s(self):
@@ -62,7 +62,7 @@ class Machine:
                 self.auto.begin(trial, trial.number, self.folder / str(trial.number))
             self.now += 1
             self.idle += max(0, self.cpus - self.foreign - sum(self.costs[t.series][0] for t in self.trials))
-            for trial in (trial for trial, began in self.trials.items() if self.now == began + 2):
+            for trial in (trial for trial, began in self.trials.items() if self.now == began + self.steady_s):
                 self.log(trial, "steady")
                 self.log(trial, "sample", resources={"n1": [self.costs[trial.series][1] * GIB, 1, 1]})
             self.auto.measure()
@@ -125,6 +125,15 @@ def test_a_first_step_that_idles_the_nodes_does_not_make_room_for_more_trials(tm
     }
     machine.idle_s = lambda: 7.5 * machine.now
     assert machine.run("a") <= 7
+
+
+def test_the_calls_just_before_the_steady_state_do_not_keep_other_trials_waiting(tmp_path):
+    cores = [1.24, 0.52, 0.44, 0.43, 0.53, 0.89, 1.26] + [0.42] * 60  # of five etcd members, each second
+    machine = Machine(tmp_path, {"a": (0.42, 1)}, cpus=2, cores=2, steady_s=7)
+    machine.trees = lambda roots: {
+        trial.number: Usage(sum(cores[: machine.now - began]), GIB) for trial, began in machine.trials.items()
+    }
+    assert machine.run("a") == 3
 
 
 def test_a_larger_network_is_not_taken_to_cost_as_little_as_a_smaller_one(tmp_path):
