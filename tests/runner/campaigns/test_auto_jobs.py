@@ -26,7 +26,7 @@ GIB = 2**30
 
 
 class Machine:
-    """A host on which each trial is steady after ``steady_s``, and uses the (cores, GiB) that ``costs`` gives."""
+    """A host whose trials are steady after ``steady_s``, and use the (cores, GiB) that ``costs`` gives."""
 
     def __init__(self, folder, costs, *, cpus=8, cores=8, memory=64, foreign=0, containers=False, steady_s=2):
         self.folder, self.costs, self.cpus, self.cores = folder, costs, cpus, cores
